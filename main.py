@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, NamedTuple, NoReturn, Protocol, cast
 
 from engine.cli import CommandError
 from engine.cli.program import INSTALLED, NAME, VERSION, rename_output, unsuitable
-from engine.url_passwords import mask_url_passwords
+from engine.core.net.url_passwords import mask_url_passwords
 
 if TYPE_CHECKING:
-    from engine.paths import RunPaths
-    from engine.stream.afar import Afar
-    from engine.stream.deploying import Deployer
-    from engine.stream.drilling import Drills
+    from engine.core.paths import RunPaths
+    from engine.stream.deploy_commands import Deployer
+    from engine.stream.drill_commands import Drills
+    from engine.stream.remote import Afar
 
 FAILED = 1
 MISUSED = 2
@@ -76,7 +76,7 @@ COMMANDS = (
     Command(
         "place",
         "other machines that the swarm looks after too: add, list, move a service, remove",
-        "engine.cli.place",
+        "engine.cli.node",
         (
             "place add db1 --listen 192.168.1.5:8700",
             "place token create --expires 7d",
@@ -197,7 +197,7 @@ COMMANDS = (
     Command(
         "hindsight",
         "what it would have noticed and proposed in your last thirty days, by your Prometheus alone",
-        "engine.cli.hindsight",
+        "engine.cli.backtest",
         (
             "hindsight --prometheus http://localhost:9090",
             "hindsight --prometheus http://localhost:9090 --since 7d --out report.md --out report.json",
@@ -311,7 +311,7 @@ COMMANDS = (
     Command(
         "tell",
         "who is told, and by which way: try each, see what stands, let people answer",
-        "engine.cli.tell",
+        "engine.cli.notify",
         (
             "tell",
             "tell --test --config prod.toml",
@@ -364,7 +364,7 @@ COMMANDS = (
     Command(
         "models",
         "what language models cost, beside what the strong one alone would have cost",
-        "engine.cli.models",
+        "engine.cli.llm_usage",
         ("models", "models --days 7", "models --what-if"),
     ),
     Command(
@@ -412,13 +412,13 @@ COMMANDS = (
     Command(
         "teller",
         "the process of a run that tells people; the only one with their tokens",
-        "engine.cli.teller",
+        "engine.cli.notifier",
         ("teller --run-dir DIR",),
     ),
     Command(
         "scribe",
         "the process of a run that has language models write; the only one with their key",
-        "engine.cli.scribe",
+        "engine.cli.llm_worker",
         ("scribe --run-dir DIR",),
     ),
     Command(
@@ -461,12 +461,12 @@ class CommandModule(Protocol):
 
 def read_recording(ledger: Path, progress: Callable[[str], None]) -> object:
     """Read a ledger as a recording. It is injected into the UI, which may not import ledger code."""
-    return importlib.import_module("engine.service.replay").read_recording(ledger, progress)
+    return importlib.import_module("engine.incidents.replay").read_recording(ledger, progress)
 
 
 def open_past(place: Path) -> object:
     """Open the incident history of the data directory or ledger at ``place``, for the console."""
-    past = importlib.import_module("engine.postmortem.past")
+    past = importlib.import_module("engine.incidents.postmortem.history")
     return past.Past(past.ledger_at(place))
 
 
@@ -479,12 +479,12 @@ def answer_question(place: "Path | Afar", text: str, width: int) -> Generator[st
     if not isinstance(place, Path):
         yield "the engine is looking …"
         try:
-            there = importlib.import_module("engine.cli.which_engine")
+            there = importlib.import_module("engine.cli.engine_selection")
             yield there.printed_there(place, ("ask", text), width)
         except CommandError as error:
             raise ValueError(str(error)) from None
         return None
-    asking = importlib.import_module("engine.answering.asking")
+    asking = importlib.import_module("engine.incidents.ask.flow")
     return (yield from asking.answers(place, text, width))
 
 
@@ -600,7 +600,7 @@ def make_deployer() -> "Deployer":
 
 def make_drills(paths: "RunPaths") -> "Drills":
     """Create the drill runner that is injected into the engine, which starts drills for operators."""
-    from chaos.drill.engine_port import Drills
+    from chaos.drill.engine_drills import Drills
 
     return Drills(paths)
 

@@ -1,5 +1,5 @@
 """Chaos engineering: the demo fleet, the faults injected into it, and the drills."""
 
-from engine.former_names import install
+from engine._compat.import_hook import install
 
 install()

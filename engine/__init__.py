@@ -1,6 +1,6 @@
 """The Incident Commander engine: detection, consensus, state machine, ledger and remediation."""
 
-from engine.former_names import install
+from engine._compat.import_hook import install
 
 VERSION = "0.1.0"
 

@@ -1,5 +1,5 @@
 """Infrastructure: the AWS CDK stacks and the tooling that deploys and destroys them."""
 
-from engine.former_names import install
+from engine._compat.import_hook import install
 
 install()

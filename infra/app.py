@@ -12,8 +12,8 @@ from pathlib import Path
 
 from msgspec import structs
 
-from engine.codec import Malformed
-from engine.scribe.settings import read_models
+from engine.core.codec import Malformed
+from engine.llm.settings import read_models
 from infra.environments import WATCHED, Environment, environment
 from infra.findings import read_findings
 from infra.tools import use_our_node
@@ -46,7 +46,7 @@ def synthesise(place: Environment, build: str, out: Path, *, unhealthy: bool = F
     if place.scribe is None:
         place = replace(place, scribe=read_models(WATCHED / place.name / "swarm.toml"))
     use_our_node()
-    from infra.blueprint import blueprint
+    from infra.cdk_app import blueprint
 
     try:
         with tempfile.TemporaryDirectory() as scratch:

@@ -13,9 +13,9 @@ from typing import Literal
 
 import msgspec
 
-from engine.codec import Malformed
-from engine.scribe.settings import Models as ScribeModels
-from engine.toml_files import tables_in
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import tables_in
+from engine.llm.settings import Models as ScribeModels
 from infra.models import MODELS, Models
 from infra.placement import Placement, Sizes, fargate_memory_mib, place
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import msgspec
 
-from engine.bounded_files import STATE_BYTES, bytes_in
-from engine.codec import Malformed
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import STATE_BYTES, bytes_in
 
 __all__ = ["Finding", "read_findings"]
 

@@ -7,7 +7,7 @@ policy allow a single queue, and keep the bill readable.
 
 from dataclasses import dataclass
 
-from engine.vocabulary import AgentId
+from engine.core.types import AgentId
 from infra.environments import Environment
 
 __all__ = ["FORWARDING", "RUNBOOKS", "SCRIBE", "STREAM_PORT", "Names"]

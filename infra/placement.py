@@ -7,9 +7,9 @@ depend on which replicas respond, but liveness does).
 
 from dataclasses import dataclass
 
-from engine.cluster.founding import swarm_of
-from engine.cluster.quorum import quorum_of
-from engine.vocabulary import AgentId
+from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.quorum import quorum_of
+from engine.core.types import AgentId
 
 __all__ = ["Placement", "Sizes", "fargate_memory_mib", "place", "zones_to_survive"]
 

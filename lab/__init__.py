@@ -1,5 +1,5 @@
 """Benchmarks, simulators and evaluation tools. Production code never imports this package."""
 
-from engine.former_names import install
+from engine._compat.import_hook import install
 
 install()

@@ -3,26 +3,26 @@
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from engine.cluster import action_catalogue
-from engine.cluster.certificate import certificate_digest, plan_digest, sign_body
-from engine.cluster.charter import Charter, claim
-from engine.cluster.constitution import Enacted
-from engine.cluster.fleet_edits import Edits, edits_between
-from engine.cluster.fleet_manifest import Manifest, read_manifest
-from engine.cluster.genesis import (
+from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.certificate import certificate_digest, plan_digest, sign_body
+from engine.consensus.cluster.effective_policy import Amendments
+from engine.consensus.cluster.epoch_changes import Charter, claim
+from engine.consensus.cluster.epoch_config import Enacted
+from engine.consensus.cluster.fleet_edits import Edits, edits_between
+from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
+from engine.consensus.cluster.genesis import (
     ACTUATOR,
     PROBE,
     Genesis,
     Member,
 )
-from engine.cluster.policy import DRILL_RULES, Rules
-from engine.cluster.policy_in_force import Amendments
-from engine.codec import encode
-from engine.council import Attempt, Council, Happening, Incident, IncidentStatus
-from engine.council.docket import Convict
-from engine.council.state import Proposal
-from engine.signing import Domain, Ed25519Signer, Ed25519Verifier
-from engine.vocabulary import (
+from engine.consensus.cluster.policy import DRILL_RULES, Rules
+from engine.consensus.state_machine import Attempt, Council, Happening, Incident, IncidentStatus
+from engine.consensus.state_machine.machine_state import Convict
+from engine.consensus.state_machine.state import Proposal
+from engine.core.codec import encode
+from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
+from engine.core.types import (
     Acted,
     AgentId,
     Anomaly,

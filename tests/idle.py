@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from engine.process.parent_watch import dying_with
+from engine.core.process.parent_watch import dying_with
 
 LAST = 19
 

@@ -12,13 +12,13 @@ from msgspec.structs import replace
 from engine.agents.detecting_window import window_of
 from engine.agents.detection import alarmed, anomalies
 from engine.agents.diagnosis import rank
-from engine.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
-from engine.ingest import Ingest, Sinks
+from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.core.types import Anomaly, ServiceName
+from engine.telemetry.buffer import Tape, reach
+from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.recorder import cut
 from engine.telemetry.recording import known_at_s
 from engine.telemetry.samples import Observation
-from engine.telemetry.tape import Tape, reach
-from engine.vocabulary import Anomaly, ServiceName
 from tests.little_system import CALLS, SERVICES, Record
 
 BEGIN_S = 1_800_000_000.0

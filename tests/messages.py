@@ -11,19 +11,9 @@ from tempfile import TemporaryDirectory
 
 from msgspec.structs import replace
 
-from engine.account.felt import Feelings
 from engine.agents.sources import sources_of
-from engine.cluster.policy import Automation, Rules
-from engine.postmortem.folding import LedgerFold
-from engine.projection.situation import ended, troubles
-from engine.projection.story import Story
-from engine.stream.state import ScreenState, SloRow
-from engine.telemetry.samples import AlertSeen, LogSeen
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.teller.board import Board
-from engine.teller.message import Message, lines_of
-from engine.teller.situation import Situation
-from engine.vocabulary import (
+from engine.consensus.cluster.policy import Automation, Rules
+from engine.core.types import (
     Alteration,
     Altered,
     Anomaly,
@@ -41,6 +31,16 @@ from engine.vocabulary import (
     SignalKind,
     Step,
 )
+from engine.incidents.postmortem.ledger_reader import LedgerFold
+from engine.incidents.views.situation import ended, troubles
+from engine.incidents.views.timelines import Story
+from engine.notify.engine_status import Situation
+from engine.notify.grouping import Board
+from engine.notify.message import Message, lines_of
+from engine.notify.summary.impact import Feelings
+from engine.stream.state import ScreenState, SloRow
+from engine.telemetry.samples import AlertSeen, LogSeen
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import (
     AGENTS,
     CHECKOUT,
@@ -53,7 +53,7 @@ from tests.court import (
     Court,
     restart,
 )
-from tests.unit.postmortem.clerk import BEGAN_MS, write_down
+from tests.unit.incidents.postmortem.clerk import BEGAN_MS, write_down
 
 REFUSED = 'FATAL: password authentication failed for user "<*>"'
 FULL = "write failed: no space left on device"

@@ -5,7 +5,7 @@ import os
 import sys
 from pathlib import Path
 
-from engine.process.fork_server import CODE
+from engine.core.process.fork_server import CODE
 from tests.until import until
 
 

@@ -1,6 +1,6 @@
 """A shop that exists as counters only, for tests of pure brains."""
 
-from lab.bench.counted_shop import (
+from lab.bench.simulated_shop import (
     CATALOG,
     GATEWAY,
     MOST_FILES,

@@ -41,7 +41,7 @@ def log_lines() -> Cases:
 def reported_clusters() -> Cases:
     """Failed clusters from public issue reports, which the rules were written with."""
     from tests.reported_clusters.all_reports import SEEN
-    from tests.unit.kubernetes.test_reported_clusters import is_right
+    from tests.unit.remediation.kubernetes.test_reported_clusters import is_right
 
     yield from ((f"{place} {it.link}", partial(is_right, it)) for place, it in enumerate(SEEN))
 
@@ -51,9 +51,9 @@ def unseen_clusters() -> Cases:
     from tests.broken_clusters.snapshots import HERE, Snapshot, read
     from tests.reported_clusters.all_reports import JUDGES
     from tests.reported_clusters.objects import Report
-    from tests.unit.kubernetes.test_broken_clusters import first_named, unix_ms
-    from tests.unit.kubernetes.test_made_up_clusters import COLLECTIONS
-    from tests.unit.kubernetes.test_reported_clusters import is_right
+    from tests.unit.remediation.kubernetes.test_broken_clusters import first_named, unix_ms
+    from tests.unit.remediation.kubernetes.test_made_up_clusters import COLLECTIONS
+    from tests.unit.remediation.kubernetes.test_reported_clusters import is_right
 
     def is_named(it: Snapshot) -> bool:
         found = first_named(Report(it.name, it.at_fault, it.items), unix_ms(it.at))
@@ -70,8 +70,12 @@ def unseen_clusters() -> Cases:
 def healthy_clusters() -> Cases:
     """Clusters that are well, also while somebody works on them: nothing is to be said."""
     from tests.broken_clusters.snapshots import HERE, read
-    from tests.unit.kubernetes.test_broken_clusters import complaints
-    from tests.unit.kubernetes.test_made_up_clusters import CALM, SLOW_START, first_named
+    from tests.unit.remediation.kubernetes.test_broken_clusters import complaints
+    from tests.unit.remediation.kubernetes.test_made_up_clusters import (
+        CALM,
+        SLOW_START,
+        first_named,
+    )
 
     for it in read(HERE / "healthy.json.xz"):
         yield it.name, lambda it=it: float(not any(complaints(it).values()))
@@ -81,9 +85,9 @@ def healthy_clusters() -> Cases:
 
 def rare_clusters() -> Cases:
     """Made up for one rule each, where no other cluster asks for it: what is said first, and since when."""
-    from engine.cluster.complaints import ComplaintKind
+    from engine.consensus.cluster.findings import ComplaintKind
     from tests.reported_clusters.objects import LATER, container, pod, said, waits, workload
-    from tests.unit.kubernetes import test_complaints as judged
+    from tests.unit.remediation.kubernetes import test_complaints as judged
 
     ends = container("CrashLoopBackOff", restarts=9, last=(1, "Error"))
     lacks = container("CreateContainerConfigError", 'secret "key" not found') | {"name": "beside"}
@@ -117,7 +121,7 @@ def rare_clusters() -> Cases:
 
 def little_system() -> Cases:
     """Five made-up services that break in many ways, or do not: noticed in time, and the right one named first."""
-    from tests.unit.detection import test_kinds_of_fault as broken
+    from tests.unit.analysis.detection import test_kinds_of_fault as broken
 
     def half_each(service: str, make: Callable[[], broken.Told]) -> float:
         alarms, suspect = broken.noticed(make())
@@ -140,11 +144,11 @@ def little_system() -> Cases:
 
 def one_source() -> Cases:
     """That little system with traces, metrics or logs alone: the right service is named first, once somebody asks."""
-    from engine.diagnosis.finding import find
+    from engine.analysis.diagnosis.finding import find
     from engine.telemetry.history import History
     from engine.telemetry.records import LogRecord, Point, Span
     from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, Trouble, records
-    from tests.unit.detection.test_kinds_of_fault import crying, killed, noticed
+    from tests.unit.analysis.detection.test_kinds_of_fault import crying, killed, noticed
 
     def is_first(service: str, source: type, make: Callable[[], Iterator[object]]) -> float:
         history = History(SERVICES, CALLS)
@@ -188,7 +192,7 @@ def counted_alarms() -> Cases:
 
     from engine.telemetry.records import Point
     from tests.little_system import ONSET_S, Record, Trouble, records
-    from tests.unit.detection.test_kinds_of_fault import noticed
+    from tests.unit.analysis.detection.test_kinds_of_fault import noticed
 
     def half_each(trouble: Trouble, *busy: str) -> float:
         def told(it: Record) -> Record:
@@ -206,7 +210,7 @@ def counted_alarms() -> Cases:
 
 def live_fleet() -> Cases:
     """Made-up fleets that are watched while they run: what lasts and hurts is believed, and only that."""
-    from tests.unit.detection import test_live_detector as live
+    from tests.unit.analysis.detection import test_live_detector as live
 
     for name, test in vars(live).items():
         if name.startswith("test_") and not test.__code__.co_argcount:
@@ -220,10 +224,10 @@ def shop_faults(*, counts_calls: bool = True) -> Cases:
     Most fleets have nobody who ``counts_calls``: there the orchestrator, health questions and logs have to do.
     """
     from engine.agents.diagnosis import rank
+    from engine.core.types import FaultKind
     from engine.telemetry.samples import LinkSeen, Observation, ServiceSeen
     from engine.telemetry.sliding_window import SlidingWindow
-    from engine.vocabulary import FaultKind
-    from lab.bench.counted_shop import SHOP, ShopStream
+    from lab.bench.simulated_shop import SHOP, ShopStream
     from lab.bench.wrong_plans import KINDS, broken
 
     class Seeing(SlidingWindow):
@@ -251,7 +255,7 @@ def shop_faults(*, counts_calls: bool = True) -> Cases:
 
 def wrong_plans() -> Cases:
     """Plans for that shop, right ones and ones that only sound right: how many agents see which they are."""
-    from lab.bench.council import judged
+    from lab.bench.plan_assessment import judged
 
     def share(seed: int) -> float:
         seen = [not case.errs(agent) for case in judged(seed) for agent in case.verdicts]
@@ -262,8 +266,8 @@ def wrong_plans() -> Cases:
 
 def guards() -> Cases:
     """What would be done in vain, in ways that ``wrong_plans`` never draws: how many agents refuse it."""
-    from engine.cluster import action_catalogue
-    from engine.vocabulary import (
+    from engine.consensus.cluster import action_catalogue
+    from engine.core.types import (
         Adjust,
         Evidence,
         FaultKind,
@@ -276,9 +280,10 @@ def guards() -> Cases:
         SignalKind,
         Verdict,
     )
-    from lab.bench.council import BRAINS
-    from lab.bench.counted_shop import SHOP, Harm
-    from tests.unit.agents import test_detection, test_mind, test_repair_planning
+    from lab.bench.plan_assessment import BRAINS
+    from lab.bench.simulated_shop import SHOP, Harm
+    from tests.unit.agents import test_detection, test_repair_planning
+    from tests.unit.agents import test_planner as test_mind
     from tests.unit.agents.test_unpunctual import (
         CATALOG,
         PUNCTUAL_MS,
@@ -331,7 +336,7 @@ def guards() -> Cases:
 
 def whole_incidents() -> Cases:
     """Five agents and their council over that shop: the right services are named, soon, and nothing is done in vain."""
-    from lab.bench.scenes import MOST_S, SCENES, Scene, played
+    from lab.bench.scenarios import MOST_S, SCENES, Scene, played
 
     def third_each(scene: Scene) -> float:
         seen = played(scene)
@@ -344,8 +349,8 @@ def whole_incidents() -> Cases:
 
 def drawn_faults() -> Cases:
     """The faults of ``bench five``, by a seed that is kept back: customers are served soon, by right actions alone."""
-    from lab.bench import five
-    from lab.bench.mended_shop import Outcome
+    from lab.bench import responder_comparison as five
+    from lab.bench.repairable_shop import Outcome
 
     def half_each(case: five.Case) -> float:
         run = five.lived(case, five.FIVE)

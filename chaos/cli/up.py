@@ -9,27 +9,27 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from chaos.cli.against_swarm import HARMS, size_for, traitor_of
-from chaos.cli.choosing import possible
-from chaos.cli.concealed import add_descriptor, conceal
+from chaos.cli.agent_faults import HARMS, size_for, traitor_of
+from chaos.cli.experiment_selection import possible
+from chaos.cli.hidden_arguments import add_descriptor, conceal
 from chaos.drill import environment
-from chaos.drill.attack_swarm import KILL_SHARE, SIZE_FOR_SHARE
+from chaos.drill.agent_kill import KILL_SHARE, SIZE_FOR_SHARE
 from chaos.drill.environment import PROJECT, BrokenWorld, World
 from chaos.drill.experiments import UnknownExperiment, draw
 from chaos.drill.report import run_line
 from chaos.drill.run import Drill, DrillFailed
 from engine.cli import CommandError
+from engine.cli.component import swarm_size
 from engine.cli.doctor import DEMONSTRATION, EXTRAS
 from engine.cli.extras import ensure
-from engine.cli.part import swarm_size
 from engine.cli.program import INSTALLED
-from engine.cluster.policy import DRILL_RULES, DRY_RULES, Rules
-from engine.codec import Malformed
-from engine.process.parent_watch import dying_with
-from engine.process.supervisor import end
-from engine.process.terminal import Terminal
-from engine.scribe.settings import read_models
-from engine.teller.settings import read_tell
+from engine.consensus.cluster.policy import DRILL_RULES, DRY_RULES, Rules
+from engine.core.codec import Malformed
+from engine.core.process.parent_watch import dying_with
+from engine.core.process.supervisor import end
+from engine.core.process.terminal import Terminal
+from engine.llm.settings import read_models
+from engine.notify.settings import read_tell
 
 __all__ = ["add_arguments", "run"]
 

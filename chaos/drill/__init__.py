@@ -1,5 +1,5 @@
 """Drills: inject a real fault, let a responder fix it, and measure the result."""
 
-from engine.former_names import offering
+from engine._compat.import_hook import offering
 
 __getattr__ = offering("chaos.drill.run")

@@ -20,10 +20,9 @@ import structlog
 
 from engine.cli import CommandError
 from engine.cli.agent import agent_id
-from engine.cli.part import run_part
-from engine.cluster.genesis import Genesis
-from engine.codec import Malformed, encode
+from engine.cli.component import run_part
 from engine.consensus.clients import submission_in
+from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee, Refused
 from engine.consensus.digests import batch_digest
 from engine.consensus.messages import (
@@ -36,10 +35,11 @@ from engine.consensus.messages import (
     decode_packet,
     encode_packet,
 )
-from engine.paths import RunPaths
-from engine.ports import Bus, Handler
-from engine.signing import Domain, Ed25519Verifier, Signer
-from engine.vocabulary import (
+from engine.core.codec import Malformed, encode
+from engine.core.interfaces import Bus, Handler
+from engine.core.paths import RunPaths
+from engine.core.signing import Domain, Ed25519Verifier, Signer
+from engine.core.types import (
     AgentId,
     Assessed,
     AuthorId,
@@ -295,7 +295,9 @@ def traitor_for(kind: str, agents: Sequence[AgentId]) -> AgentId:
 
 
 async def _betray(paths: RunPaths, agent: AgentId, kind: str) -> None:
-    from engine.agents.process import run_agent  # Drills import this module only for its names.
+    from engine.server.agent_process import (
+        run_agent,  # Drills import this module only for its names.
+    )
 
     loop = asyncio.get_running_loop()
 

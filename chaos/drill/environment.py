@@ -21,20 +21,20 @@ from typing import NamedTuple
 import structlog
 
 from chaos.fleet.small_disk import unmount_below
-from engine.clock import SystemClock
-from engine.cluster.fleet_manifest import read_manifest
-from engine.cluster.founding import publish_key
-from engine.cluster.genesis import PROBE
-from engine.cluster.policy import Rules, write_rules
-from engine.codec import Malformed
-from engine.files import PRIVATE, replace_file
-from engine.paths import RunPaths
-from engine.process.logging_setup import logging_to
-from engine.process.supervisor import Child, Supervisor, end
-from engine.signing import Ed25519Signer
-from engine.stream import runs
-from engine.teller.secrets import without_secrets
-from engine.vocabulary import AgentId, AuthorId
+from engine.consensus.cluster.bootstrap import publish_key
+from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.consensus.cluster.genesis import PROBE
+from engine.consensus.cluster.policy import Rules, write_rules
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.paths import RunPaths
+from engine.core.process.logging_setup import logging_to
+from engine.core.process.supervisor import Child, Supervisor, end
+from engine.core.signing import Ed25519Signer
+from engine.core.types import AgentId, AuthorId
+from engine.notify.secrets import without_secrets
+from engine.stream import local_instances as runs
 
 PROJECT = Path(__file__).resolve().parents[2]
 FLEETS = PROJECT / "assets" / "fleets"

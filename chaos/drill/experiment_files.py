@@ -13,11 +13,11 @@ from typing import Any, cast
 
 import msgspec
 
-from chaos.drill.machine import NEEDS
+from chaos.drill.requirements import NEEDS
 from chaos.faults.fault import Fault
-from engine.bounded_files import bytes_in
-from engine.codec import Malformed
-from engine.vocabulary import FaultKind
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import bytes_in
+from engine.core.types import FaultKind
 
 FOLDER = Path(__file__).resolve().parents[2] / "assets" / "experiments"
 EXTENSION = "incident-commander"
@@ -62,7 +62,7 @@ class Extension(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     foreseeable: bool = False
     """Whether the fault is detectable before it affects users, so that impact can be avoided."""
     needs: tuple[str, ...] = ()
-    """Machine requirements, by their names in ``chaos.drill.machine``."""
+    """Machine requirements, by their names in ``chaos.drill.requirements``."""
     weight: float = 1.0
     """The experiment's weight in the resilience score."""
 

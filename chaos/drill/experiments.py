@@ -12,10 +12,10 @@ from types import MappingProxyType
 import msgspec
 
 from chaos.drill.experiment_files import ExperimentFile, Truth, Value, filled, read_all, read_one
-from chaos.drill.machine import missing
+from chaos.drill.requirements import missing
 from chaos.drill.response import Expectation
 from chaos.faults.fault import Fault
-from engine.vocabulary import ServiceName
+from engine.core.types import ServiceName
 
 
 class UnknownExperiment(ValueError):

@@ -12,8 +12,8 @@ from chaos.drill.fault_process import (
     Order,
 )
 from chaos.faults.fault import Effect, Fault
-from engine.paths import RunPaths
-from engine.process.fork_server import CODE, python
+from engine.core.paths import RunPaths
+from engine.core.process.fork_server import CODE, python
 
 ANSWER_WITHIN_S = 60.0
 

@@ -28,8 +28,8 @@ from chaos.fleet.fault_requests import (
     Inject,
     Undo,
 )
-from engine.paths import RunPaths
-from engine.process.fork_server import CODE, python
+from engine.core.paths import RunPaths
+from engine.core.process.fork_server import CODE, python
 
 
 class Order(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -22,7 +22,7 @@ from chaos.drill import environment
 from chaos.drill.environment import World
 from chaos.drill.experiments import draw
 from chaos.drill.fault_client import Rehearsal, RehearsalFailed
-from chaos.drill.kill_moments import (
+from chaos.drill.kill_phases import (
     FOLLOWS,
     RUNNER,
     Cell,
@@ -35,7 +35,7 @@ from chaos.drill.kill_moments import (
 from chaos.drill.observation import LedgerTail, Screen, probe_seconds
 from chaos.drill.run import DrillFailed
 from chaos.faults.fault import KillService
-from chaos.fleet.ask import ask
+from chaos.fleet.direct_http import ask
 from chaos.fleet.fault_requests import (
     AskIntegrity,
     AskState,
@@ -46,10 +46,10 @@ from chaos.fleet.fault_requests import (
 )
 from chaos.fleet.order_integrity import Integrity
 from chaos.fleet.wiring import read_wiring, wiring_path
-from engine.cluster.fleet_manifest import read_manifest
-from engine.cluster.founding import swarm_of
-from engine.cluster.policy import DRILL_RULES, Limits, Rules
-from engine.process.supervisor import read_states
+from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.consensus.cluster.policy import DRILL_RULES, Limits, Rules
+from engine.core.process.supervisor import read_states
 
 MOMENT_S = 45.0
 """Maximum wait for the incident to reach a phase."""

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from chaos.fleet.judge import SECOND_NS, Second
+from chaos.fleet.slo_evaluation import SECOND_NS, Second
 
 GREEN_SECONDS = 10
 """Number of consecutive healthy seconds that count as recovery, dated from the first of them."""

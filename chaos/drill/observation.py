@@ -9,21 +9,21 @@ import sqlite3
 from collections.abc import Callable, Mapping
 
 from chaos.drill.response import Stamped
-from chaos.fleet.judge import Second, read_probe_log
-from engine.clock import SystemClock
-from engine.cluster.founding import check_constitution
-from engine.codec import Malformed
-from engine.council import Council
-from engine.ledger.lie_evidence import convicts
-from engine.ledger.replay import Replay
-from engine.ledger.sqlite import read_received
-from engine.paths import RunPaths
-from engine.signing import Ed25519Verifier
-from engine.stream import runs
+from chaos.fleet.slo_evaluation import Second, read_probe_log
+from engine.consensus.cluster.bootstrap import check_constitution
+from engine.consensus.ledger.byzantine_evidence import convicts
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.ledger.sqlite import read_received
+from engine.consensus.state_machine import Council
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import AgentId, Convicted
+from engine.stream import local_instances as runs
 from engine.stream.connection import LinkEvent, Received
 from engine.stream.link import Link
 from engine.stream.state import ScreenState
-from engine.vocabulary import AgentId, Convicted
 
 POLL_S = 0.02
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from statistics import median
 
 from chaos.drill.measurement import RunRecord
-from engine.orchestrators.found import counted
+from engine.remediation.orchestrators.discovered import counted
 
 HEADINGS = (
     "experiment",

@@ -7,10 +7,10 @@ import msgspec
 
 from chaos.drill.measurement import ActionTaken, since
 from chaos.fleet.fault_requests import Intervention
-from engine.cluster.action_catalogue import tag_of
-from engine.cluster.certificate import certificate_digest
-from engine.council import Council, Happening, IncidentStatus
-from engine.vocabulary import Acted, Diagnosed, FaultKind, OutcomeKind, ServiceName
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.consensus.state_machine import Council, Happening, IncidentStatus
+from engine.core.types import Acted, Diagnosed, FaultKind, OutcomeKind, ServiceName
 
 
 class Remedied(Protocol):

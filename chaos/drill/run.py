@@ -13,13 +13,14 @@ from typing import Literal
 
 import msgspec
 
-from chaos.drill.announcement import announce, withdraw
-from chaos.drill.attack_swarm import Harmed, Killing, NobodyToHarm
+from chaos.drill.active_marker import announce, withdraw
+from chaos.drill.agent_disruption import HINDRANCES, Hindering
+from chaos.drill.agent_kill import Harmed, Killing, NobodyToHarm
+from chaos.drill.archive import Archive
 from chaos.drill.byzantine_agent import PROVABLE
 from chaos.drill.environment import SIZE, World
 from chaos.drill.experiments import ExperimentPlan
 from chaos.drill.fault_client import Rehearsal, RehearsalFailed
-from chaos.drill.hinder_swarm import HINDRANCES, Hindering
 from chaos.drill.measurement import (
     RunRecord,
     impact_ns,
@@ -27,7 +28,6 @@ from chaos.drill.measurement import (
     since,
 )
 from chaos.drill.observation import LedgerTail, Screen, probe_seconds
-from chaos.drill.record import Archive
 from chaos.drill.response import Story, story_of, story_of_script
 from chaos.drill.verdict import failure_of, still_missing, wrongly_judged
 from chaos.fleet.fault_requests import (
@@ -39,14 +39,14 @@ from chaos.fleet.fault_requests import (
     Respond,
     Traffic,
 )
-from chaos.fleet.judge import Second
 from chaos.fleet.order_integrity import Integrity
+from chaos.fleet.slo_evaluation import Second
 from engine.cli import CommandError
 from engine.cli.replace import Replacement
-from engine.clock import SystemClock
-from engine.codec import Malformed
-from engine.signing import KeyFileError
-from engine.vocabulary import AgentId
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.signing import KeyFileError
+from engine.core.types import AgentId
 
 Responder = Literal["swarm"] | FleetResponder
 

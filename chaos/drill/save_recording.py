@@ -6,10 +6,10 @@ import msgspec
 
 from chaos.drill.experiments import ExperimentPlan
 from chaos.faults.fault import DeployRelease, LeakFiles
-from engine.cluster.fleet_manifest import read_manifest
-from engine.paths import RunPaths
+from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.core.paths import RunPaths
+from engine.telemetry.buffer import reach
 from engine.telemetry.recorder import cut
-from engine.telemetry.tape import reach
 
 TRUTH = "truth"
 

@@ -12,8 +12,8 @@ import msgspec
 
 from chaos.faults.fault import Fault
 from chaos.fleet.fault_requests import FaultSocketClient, Inject, UndoAll
-from chaos.fleet.judge import read_probe_log
-from engine.stream.runs import Place
+from chaos.fleet.slo_evaluation import read_probe_log
+from engine.stream.local_instances import Place
 
 GREEN_SECONDS = 3
 

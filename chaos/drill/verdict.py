@@ -1,6 +1,6 @@
 """Decides from its measurements whether a drill run passed. No I/O."""
 
-from chaos.drill.attack_swarm import Harmed
+from chaos.drill.agent_kill import Harmed
 from chaos.drill.byzantine_agent import PROVABLE
 from chaos.drill.environment import Traitor
 from chaos.drill.measurement import RunRecord

@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 
 from chaos.fleet.fault_requests import FaultSocketClient, UndoAll
-from engine.paths import RunPaths
+from engine.core.paths import RunPaths
 
 READY = b"watching\n"
 FINISHED = b"finished\n"

@@ -4,10 +4,10 @@ from typing import Protocol
 
 import msgspec
 
-from chaos.faults.inner_ground import InnerGround
-from chaos.faults.outer_ground import OuterGround
+from chaos.faults.external_target import OuterGround
+from chaos.faults.internal_target import InnerGround
 from chaos.faults.toxics import Toxic
-from engine.vocabulary import Generation
+from engine.core.types import Generation
 
 
 class KillService(msgspec.Struct, frozen=True, tag="kill", forbid_unknown_fields=True):

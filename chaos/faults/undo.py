@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from chaos.faults.fault import Fault, Mark
-from engine.paths import RunPaths
+from engine.core.paths import RunPaths
 
 
 class State(StrEnum):

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from chaos.fleet.orchestrator import run
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 
 
 def main() -> None:

@@ -11,14 +11,14 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from engine.codec import Malformed
-from engine.paths import RunPaths
-from engine.signing import KeyFileError
-from engine.vocabulary import MAX_ITEMS, Operation, Probed
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.signing import KeyFileError
+from engine.core.types import MAX_ITEMS, Operation, Probed
 
 if TYPE_CHECKING:
     from engine.consensus.client import Submitter
-    from engine.ports import Bus
+    from engine.core.interfaces import Bus
 
 MAX_WAITING = 64
 """Maximum number of queued announcements. Beyond it, the oldest are dropped and counted."""
@@ -76,12 +76,12 @@ async def open_voice(paths: RunPaths) -> Voice | None:
         return None
     # Imported only when there is a swarm, because these modules would double the probe's startup
     # cost.
-    from engine.bus.nats import NatsBus
-    from engine.clock import SystemClock
-    from engine.cluster import genesis as genesis_file
+    from engine.consensus.bus.nats import NatsBus
     from engine.consensus.client import Submitter
-    from engine.ledger.charters import read_beginnings
-    from engine.signing import Ed25519Signer, Ed25519Verifier
+    from engine.consensus.cluster import genesis as genesis_file
+    from engine.consensus.ledger.epoch_file import read_beginnings
+    from engine.core.clock import SystemClock
+    from engine.core.signing import Ed25519Signer, Ed25519Verifier
 
     genesis = genesis_file.read(paths.genesis)
     signer = Ed25519Signer.load(paths.probe_key)

@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
 
-from chaos.fleet.names import Names
+from chaos.fleet.hosts_file import Names
 from chaos.fleet.spans import TRACEPARENT, current
 from chaos.fleet.wiring import LOOPBACK, Wiring
 

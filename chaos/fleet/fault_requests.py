@@ -11,9 +11,9 @@ import msgspec
 
 from chaos.faults.fault import Effect, Fault
 from chaos.fleet.order_integrity import Integrity
-from engine.actuator.fleet_executor import MAX_LINE_BYTES, exchange
-from engine.cluster.fleet_manifest import FleetStatus
-from engine.paths import RunPaths
+from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.core.paths import RunPaths
+from engine.remediation.actuator.fleet_executor import MAX_LINE_BYTES, exchange
 
 ANSWER_WITHIN_S = 40.0
 """Timeout for a reply. Injecting a release takes at most about 20 s."""

@@ -8,11 +8,12 @@ import secrets
 
 import msgspec
 
-from chaos.faults.codes import code_of
 from chaos.faults.fault import Effect, Fault, Several, SpoilLink
+from chaos.faults.injectors import code_of
 from chaos.faults.toxics import WrongToxic
 from chaos.faults.undo import State, UndoEntry, UndoLedger
-from chaos.fleet.ask import ask
+from chaos.fleet.direct_http import ask
+from chaos.fleet.external_target import FloorOutside
 from chaos.fleet.fault_requests import (
     AskEffect,
     AskIntegrity,
@@ -26,18 +27,17 @@ from chaos.fleet.fault_requests import (
     Undo,
     UndoAll,
 )
-from chaos.fleet.inner_ground import READS, FloorInside
+from chaos.fleet.internal_target import READS, FloorInside
 from chaos.fleet.line_socket import LineServer
 from chaos.fleet.order_records import check
-from chaos.fleet.outer_ground import FloorOutside
 from chaos.fleet.responders import Responders
 from chaos.fleet.service_manager import Floor, Slot, known_release
 from chaos.fleet.shop.order import ITEMS
 from chaos.fleet.shop.tables import INITIAL_STOCK
 from chaos.fleet.traffic import Customers
-from engine.clock import Clock
-from engine.paths import RunPaths
-from engine.vocabulary import Generation
+from engine.core.clock import Clock
+from engine.core.paths import RunPaths
+from engine.core.types import Generation
 
 __all__ = ["Drills", "FaultHandler", "FloorGround", "code_of"]
 

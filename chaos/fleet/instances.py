@@ -12,14 +12,14 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.fleet.ask import ask, page
+from chaos.fleet.direct_http import ask, page
 from chaos.fleet.exposition import value_in
 from chaos.fleet.instance_ports import instances_path
 from chaos.fleet.process import Serving
 from chaos.fleet.wiring import Wiring
-from engine.cluster.dials import Dial
-from engine.files import replace_file
-from engine.vocabulary import Knob
+from engine.consensus.cluster.runtime_parameters import Dial
+from engine.core.io.files import replace_file
+from engine.core.types import Knob
 
 IN, OUT = "in", "out"
 EVERY_S = 1.0

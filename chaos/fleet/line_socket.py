@@ -7,9 +7,9 @@ import secrets
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from engine.actuator.fleet_executor import MAX_LINE_BYTES
-from engine.codec import Malformed
-from engine.files import PRIVATE, replace_file
+from engine.core.codec import Malformed
+from engine.core.io.files import PRIVATE, replace_file
+from engine.remediation.actuator.fleet_executor import MAX_LINE_BYTES
 
 LineAnswer = Callable[[bytes], Awaitable[bytes]]
 REQUEST_WITHIN_S = 5.0

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Callable
 
 from chaos.fleet.service_manager import Floor, Slot
-from engine.vocabulary import RestartService
+from engine.core.types import RestartService
 
 EVERY_S = 0.5
 FAILED_QUESTIONS = 3

@@ -11,7 +11,7 @@ import msgspec
 from chaos.fleet.customers import Customer, Presence
 from chaos.fleet.schedule import Visit, visits
 from chaos.fleet.wiring import read_wiring, wiring_path
-from engine.paths import RunPaths
+from engine.core.paths import RunPaths
 
 CHECKOUT_PERMILLE = 400
 MAX_IN_FLIGHT = 400

@@ -14,8 +14,8 @@ import msgspec
 from chaos.faults.undo import UndoLedger, ledger_path
 from chaos.fleet import shop
 from chaos.fleet.fault_socket import Drills, FaultHandler, FloorGround
+from chaos.fleet.hosts_file import Names, names_path
 from chaos.fleet.line_socket import LineServer
-from chaos.fleet.names import Names, names_path
 from chaos.fleet.outputs import open_output
 from chaos.fleet.process import Serving, fork
 from chaos.fleet.repair_socket import RepairJournal, Repairs, answer_repair
@@ -24,17 +24,17 @@ from chaos.fleet.service_manager import ALL_READY_WITHIN_S, Floor
 from chaos.fleet.small_disk import unmount_below
 from chaos.fleet.traffic import Customers, customer_seconds
 from chaos.fleet.wiring import LOOPBACK, HeldPorts, Wiring, wire, wiring_path
-from engine.clock import SystemClock
-from engine.cluster.fleet_manifest import (
+from engine.consensus.cluster.fleet_manifest import (
     Endpoints,
     Manifest,
     ServiceEndpoints,
     read_manifest,
 )
-from engine.codec import Malformed
-from engine.files import PRIVATE, replace_file
-from engine.paths import RunPaths
-from engine.process.fork_server import ForkServer
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.paths import RunPaths
+from engine.core.process.fork_server import ForkServer
 
 if TYPE_CHECKING:
     from aiohttp import web
@@ -130,7 +130,7 @@ class Fleet:
     async def _open_status(self) -> None:
         from aiohttp import web  # Imported late, so that it loads while the other processes start.
 
-        from chaos.fleet.visitors import no_web_pages
+        from chaos.fleet.browser_guard import no_web_pages
 
         async def status(_: web.Request) -> web.Response:
             body = msgspec.json.encode(self.floor.status())

@@ -4,7 +4,7 @@ import asyncio
 import os
 from pathlib import Path
 
-from chaos.fleet.logbook import Logbook
+from chaos.fleet.service_log import Logbook
 
 
 def open_output(path: Path) -> int:

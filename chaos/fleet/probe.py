@@ -15,11 +15,11 @@ import msgspec
 
 from chaos.fleet.announce import Announcer
 from chaos.fleet.customers import Customer, Presence
-from chaos.fleet.judge import SECOND_NS, Asked, Colours, Second, judge
 from chaos.fleet.schedule import Visit, probes
+from chaos.fleet.slo_evaluation import SECOND_NS, Asked, Colours, Second, judge
 from chaos.fleet.wiring import read_wiring, wiring_path
-from engine.cluster.fleet_manifest import Objective, read_manifest
-from engine.paths import RunPaths
+from engine.consensus.cluster.fleet_manifest import Objective, read_manifest
+from engine.core.paths import RunPaths
 
 GRACE_NS = 50_000_000
 """Extra wait after the latency deadline of a second's last request, before the second is evaluated."""

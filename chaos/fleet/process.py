@@ -11,15 +11,15 @@ from pathlib import Path
 import msgspec
 
 from chaos.fleet.outputs import open_output
-from engine.cluster.fleet_manifest import Use
-from engine.process.fork_server import (
+from engine.consensus.cluster.fleet_manifest import Use
+from engine.core.process.fork_server import (
     PASSED,
     Forked,
     ForkServer,
     python,
 )
-from engine.process.parent_watch import dying_with
-from engine.vocabulary import Generation, SignalKind
+from engine.core.process.parent_watch import dying_with
+from engine.core.types import Generation, SignalKind
 
 UNPRIVILEGED_USER = "nobody"
 """PostgreSQL refuses to run as root."""

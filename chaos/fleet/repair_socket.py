@@ -10,12 +10,12 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.fleet.hands import Hands
+from chaos.fleet.executor import Hands
 from chaos.fleet.line_socket import LineServer
 from chaos.fleet.service_manager import Floor
-from engine.actuator.fleet_executor import RepairAnswer, RepairRequest, Verb
-from engine.ports import ActionKey, Report
-from engine.vocabulary import OutcomeKind, Repair
+from engine.core.interfaces import ActionKey, Report
+from engine.core.types import OutcomeKind, Repair
+from engine.remediation.actuator.fleet_executor import RepairAnswer, RepairRequest, Verb
 
 
 class JournalLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -78,7 +78,7 @@ class Repairs:
         self._under_way: dict[ActionKey, asyncio.Task[Report]] = {}
 
     async def perform(self, key: ActionKey, action: Repair) -> Report:
-        """Execute ``action`` at most once for ``key``. See ``engine.ports.Executor``."""
+        """Execute ``action`` at most once for ``key``. See ``engine.core.interfaces.Executor``."""
         former = self._journal.find(key)
         if former is not None and former.action != action:
             return self._hands.report(action, OutcomeKind.NOT_DONE, "key belongs to another action")
@@ -95,7 +95,7 @@ class Repairs:
     async def observe(self, key: ActionKey, action: Repair) -> Report:
         """Return the outcome for ``key``, waiting if it is in progress.
 
-        See ``engine.ports.Executor``.
+        See ``engine.core.interfaces.Executor``.
         """
         former = self._journal.find(key)
         if former is None:

@@ -11,11 +11,11 @@ from chaos.fleet.liveness import Liveness
 from chaos.fleet.rulebook_responder import RulebookResponder
 from chaos.fleet.runbook import RunbookResponder
 from chaos.fleet.service_manager import Floor
-from engine.clock import Clock
-from engine.cluster.action_catalogue import tag_of
-from engine.cluster.fleet_manifest import Manifest
-from engine.paths import RunPaths
-from engine.vocabulary import Repair
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.clock import Clock
+from engine.core.paths import RunPaths
+from engine.core.types import Repair
 
 MOST_KEPT = 256
 """Enough actions for a whole drill, and few enough to keep replies short after a day of running."""

@@ -7,14 +7,12 @@ that helped.
 
 from collections.abc import Iterator, Sequence
 
-from engine.agents.beyond_repair import line_of_cause
+from engine.agents.logged_causes import line_of_cause
 from engine.agents.repair_planning import SHED_S
-from engine.agents.ways import ill_ways
-from engine.cluster.action_catalogue import tag_of
-from engine.cluster.fleet_manifest import Manifest, ServiceStatus
-from engine.telemetry.samples import HealthAnswer
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.agents.routes import ill_ways
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.cluster.fleet_manifest import Manifest, ServiceStatus
+from engine.core.types import (
     Adjust,
     EndSession,
     FlushCache,
@@ -24,6 +22,8 @@ from engine.vocabulary import (
     RollBack,
     ServiceName,
 )
+from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.sliding_window import SlidingWindow
 
 ILL_ANSWERS = 3
 """Consecutive failed health checks before a restart, like Kubernetes' ``failureThreshold``."""

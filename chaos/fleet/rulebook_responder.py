@@ -6,14 +6,14 @@ No diagnosis or vote is involved.
 import asyncio
 from collections.abc import Callable
 
-from chaos.fleet.hands import Hands
+from chaos.fleet.executor import Hands
 from chaos.fleet.rulebook import Rulebook
 from chaos.fleet.service_manager import Floor
-from engine.clock import Clock
-from engine.cluster.fleet_manifest import Manifest, read_endpoints
-from engine.paths import RunPaths
+from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints
+from engine.core.clock import Clock
+from engine.core.paths import RunPaths
+from engine.core.types import OutcomeKind, Repair
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import OutcomeKind, Repair
 
 EVERY_S = 1.0
 

@@ -9,12 +9,12 @@ does no diagnosis and asks for no approval.
 import asyncio
 from collections.abc import Callable, Sequence
 
-from chaos.fleet.judge import Second, read_probe_log
 from chaos.fleet.service_manager import Floor
-from engine.clock import Clock
-from engine.cluster.fleet_manifest import FleetStatus, Manifest, ServiceStatus
-from engine.paths import RunPaths
-from engine.vocabulary import RestartService, RollBack, ServiceName
+from chaos.fleet.slo_evaluation import Second, read_probe_log
+from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest, ServiceStatus
+from engine.core.clock import Clock
+from engine.core.paths import RunPaths
+from engine.core.types import RestartService, RollBack, ServiceName
 
 EVERY_S = 1.0
 LOOKED_AT = 10

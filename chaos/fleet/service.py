@@ -13,19 +13,19 @@ from pathlib import Path
 from aiohttp import web
 from aiohttp.typedefs import Middleware
 
+from chaos.fleet.admission import Gate, TurnedAway
 from chaos.fleet.calls import REQUEST_ID, Caller, CallFailed, Declined
 from chaos.fleet.export import export
 from chaos.fleet.exposition import CONTENT_TYPE, Histogram, page, sample
-from chaos.fleet.gate import Gate, TurnedAway
-from chaos.fleet.logbook import Logbook
-from chaos.fleet.names import Names, names_path
+from chaos.fleet.hosts_file import Names, names_path
 from chaos.fleet.releases import Step, step_of
-from chaos.fleet.retuning import Retuning
+from chaos.fleet.service_log import Logbook
+from chaos.fleet.settings_reload import Retuning
 from chaos.fleet.shop.stage import REQUEST_ID_KEY, Stage
 from chaos.fleet.spans import TRACEPARENT, Spans, current
 from chaos.fleet.wiring import LOOPBACK, read_wiring, wiring_path
-from engine.codec import Malformed
-from engine.paths import DOOR
+from engine.core.codec import Malformed
+from engine.core.paths import DOOR
 
 CALL_TIMEOUT_S = {"gateway": 2.5, "orders": 1.0}
 """The outer timeout exceeds the two inner ones combined, so that the innermost failure is reported."""

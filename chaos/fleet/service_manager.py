@@ -9,31 +9,31 @@ import os
 import signal
 from collections import deque
 
-from chaos.fleet.ask import ask, listens
+from chaos.fleet.direct_http import ask, listens
 from chaos.fleet.instances import Instances
-from chaos.fleet.logbook import Logbook
 from chaos.fleet.outputs import StoreLines
 from chaos.fleet.process import MAX_FILES, Run, Serving, execute, fork
 from chaos.fleet.provider import Provider, provider_socket
 from chaos.fleet.releases import step_of
-from chaos.fleet.store_keeper import StoreKeeper
+from chaos.fleet.routes import Ways
+from chaos.fleet.service_log import Logbook
+from chaos.fleet.settings_manager import Tunings
+from chaos.fleet.store_admin import StoreKeeper
 from chaos.fleet.stores import Postgres, Redis
 from chaos.fleet.traffic import Customers
-from chaos.fleet.tunings import Tunings
-from chaos.fleet.ways import Ways
 from chaos.fleet.wiring import Wiring
-from engine.clock import Clock
-from engine.cluster.dials import Dial
-from engine.cluster.fleet_manifest import (
+from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     ReleaseChange,
     ServiceSpec,
     ServiceStatus,
     Use,
 )
-from engine.paths import RunPaths
-from engine.process.fork_server import ForkServer
-from engine.vocabulary import Generation, ServiceName
+from engine.consensus.cluster.runtime_parameters import Dial
+from engine.core.clock import Clock
+from engine.core.paths import RunPaths
+from engine.core.process.fork_server import ForkServer
+from engine.core.types import Generation, ServiceName
 
 READY_WITHIN_S = 10.0
 """Time that a new process instance has to become ready. The actuator's timeout is based on it."""

@@ -16,8 +16,8 @@ from chaos.fleet.process import UNPRIVILEGED_USER, Launch, execute
 from chaos.fleet.shop.order import ITEMS
 from chaos.fleet.shop.tables import GOODS, INITIAL_STOCK, OUTSIDER, ROLES, SCHEMA
 from chaos.fleet.wiring import DATABASE, LOOPBACK, Wiring
-from engine.codec import Malformed
-from engine.process.server_binaries import postgres_folder, redis_server
+from engine.core.codec import Malformed
+from engine.core.process.server_binaries import postgres_folder, redis_server
 
 MAX_CONNECTIONS = 32
 CONNECTIONS_FOR_ALL = MAX_CONNECTIONS - 3

@@ -7,8 +7,8 @@ import msgspec
 
 from chaos.fleet.load import CHECKOUT_PERMILLE, LoadSecond
 from chaos.fleet.process import Serving, fork
-from engine.paths import RunPaths
-from engine.process.fork_server import ForkServer
+from engine.core.paths import RunPaths
+from engine.core.process.fork_server import ForkServer
 
 STOP_GRACE_S = 1.0
 READY_WITHIN_S = 10.0

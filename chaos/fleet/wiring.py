@@ -8,9 +8,9 @@ from pathlib import Path
 
 import msgspec
 
-from engine.cluster.fleet_manifest import CallSpec, Manifest
-from engine.codec import Malformed
-from engine.files import PRIVATE, replace_file
+from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest
+from engine.core.codec import Malformed
+from engine.core.io.files import PRIVATE, replace_file
 
 LOOPBACK = "127.0.0.1"
 DATABASE = "shop"

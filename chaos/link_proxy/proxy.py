@@ -18,13 +18,13 @@ from pathlib import Path
 
 from aiohttp import web
 
+from chaos.fleet.browser_guard import no_web_pages
 from chaos.fleet.exposition import CONTENT_TYPE
 from chaos.fleet.instance_ports import InstancePorts, instances_path
-from chaos.fleet.visitors import no_web_pages
 from chaos.fleet.wiring import LOOPBACK, Wiring, link_name, proxy_name, read_wiring, wiring_path
 from chaos.link_proxy.connection import Inward, Outward
 from chaos.link_proxy.exchange import Failure
-from chaos.link_proxy.front import Front
+from chaos.link_proxy.listener import Front
 from chaos.link_proxy.metrics import Link, text_of
 from chaos.link_proxy.toxiproxy_api import Api
 

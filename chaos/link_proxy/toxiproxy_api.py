@@ -12,9 +12,9 @@ import msgspec
 from aiohttp import web
 
 from chaos.faults.toxics import Toxic, WrongToxic
-from chaos.fleet.visitors import no_web_pages
+from chaos.fleet.browser_guard import no_web_pages
 from chaos.fleet.wiring import LOOPBACK
-from chaos.link_proxy.front import Front
+from chaos.link_proxy.listener import Front
 from chaos.link_proxy.metrics import Link
 
 VERSION = "2.9.0"

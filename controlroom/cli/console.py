@@ -9,14 +9,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from controlroom.cli.run_arguments import add_place, place_named
+from controlroom.cli.common_arguments import add_place, place_named
 from controlroom.shared.recording_player import PlaceLike, Replayed
-from engine.stream.afar import Afar
-from engine.stream.runs import Place
+from engine.stream.local_instances import Place
+from engine.stream.remote import Afar
 
 if TYPE_CHECKING:
+    from controlroom.console.alias_prompt import NameSender
     from controlroom.console.app import ConsoleApp, Leave, Sight
-    from controlroom.console.naming import NameSender
     from controlroom.shared.known_fleets import KnownFleets
 
 LEAVE_RUNNING = 3

@@ -6,9 +6,9 @@ import sys
 import time
 from pathlib import Path
 
-from controlroom.cli.run_arguments import add_place, place_named
+from controlroom.cli.common_arguments import add_place, place_named
+from engine.stream.local_instances import Place
 from engine.stream.recording import Recording
-from engine.stream.runs import Place
 
 PACKAGES = ("PySide6", "pyvista", "pyvistaqt", "imageio")
 """Import names of the packages that the optional dependency group ``window`` installs."""
@@ -105,7 +105,7 @@ def _record(args: argparse.Namespace, recording: Recording | None) -> int:
     """Render a recording to a video file, and return the exit code."""
     if recording is None:
         return _refused("--record makes a film of a recording: add --replay LEDGER")
-    from controlroom.window.qt.film import CannotRecord, Film, record
+    from controlroom.window.qt.video import CannotRecord, Film, record
 
     film = Film(args.record, presenting=args.presentation, still=args.reduced_motion)
     try:

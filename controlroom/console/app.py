@@ -13,8 +13,9 @@ from textual.notifications import SeverityLevel
 from textual.screen import Screen
 from textual.worker import Worker, WorkerState
 
+from controlroom.console.alias_prompt import NameSender, Naming
 from controlroom.console.answer_screen import Answer, AnswerScreen, QuestionInput
-from controlroom.console.commanding import Commanding
+from controlroom.console.command_sender import Commanding
 from controlroom.console.deploy_screen import DeployScreen
 from controlroom.console.draw.sources import sources_text
 from controlroom.console.fleets_screen import FleetScreen, FleetsScreen
@@ -23,11 +24,11 @@ from controlroom.console.incident_screen import IncidentScreen
 from controlroom.console.key_bindings import KEYS
 from controlroom.console.literal import plain_lines
 from controlroom.console.modals import Choice, Details, Question
-from controlroom.console.naming import NameSender, Naming
 from controlroom.console.panel import Panel
-from controlroom.console.past_screen import PastScreen
+from controlroom.console.replay_screen import PastScreen
 from controlroom.console.theme import THEME
-from controlroom.shared import drills, orders
+from controlroom.shared import command_rules as orders
+from controlroom.shared import drills
 from controlroom.shared.recording_player import PlaceLike, Replayed
 from controlroom.shared.store import Store
 

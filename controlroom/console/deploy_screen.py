@@ -25,11 +25,11 @@ from controlroom.shared.deploys import (
     why_not,
     why_void,
 )
-from engine.stream.deploying import DeployVerb
+from engine.stream.deploy_commands import DeployVerb
 from engine.stream.state import DeployRow, ScreenState
 
 if TYPE_CHECKING:
-    from controlroom.console.commanding import Commanding
+    from controlroom.console.command_sender import Commanding
     from controlroom.shared.store import Store
 
 __all__ = ["DeployScreen"]

@@ -9,7 +9,7 @@ from textual.worker import Worker, WorkerState
 from controlroom.console.app import ABOUT_INCIDENTS, ConsoleApp, Sight
 from controlroom.console.fleets_screen import FleetScreen, FleetsScreen
 from controlroom.shared.fleet_poller import Fleet, FleetPoller
-from engine.stream.runs import Place
+from engine.stream.local_instances import Place
 
 __all__ = ["FleetsApp"]
 

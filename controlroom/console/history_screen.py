@@ -13,11 +13,11 @@ from textual.widgets import Footer, Input
 from textual.worker import get_current_worker
 
 from controlroom.console.closing import ClosesOnce
-from controlroom.console.draw.past import list_top, past_lines
+from controlroom.console.draw.history import list_top, past_lines
 from controlroom.console.draw.text import Line, Role, Span, clean
 from controlroom.console.panel import Panel
-from controlroom.console.past_screen import PastScreen
-from engine.stream.past import PastIncident, PastIncidents, Wanted
+from controlroom.console.replay_screen import PastScreen
+from engine.stream.past_incidents import PastIncident, PastIncidents, Wanted
 
 if TYPE_CHECKING:
     from controlroom.shared.store import Store

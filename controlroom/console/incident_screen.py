@@ -7,7 +7,14 @@ from textual.containers import Container
 from textual.screen import Screen
 from textual.widgets import Footer, Static
 
-from controlroom.console.arrange import (
+from controlroom.console.draw.agents import council_lines, swarm_summary
+from controlroom.console.draw.fleet import fleet_lines
+from controlroom.console.draw.incident import banner_lines, plan_lines, top_line
+from controlroom.console.draw.ledger import ledger_lines
+from controlroom.console.draw.slo import slo_lines, slo_title
+from controlroom.console.draw.text import Line
+from controlroom.console.draw.timeline import key_of, timeline_lines, whole_text
+from controlroom.console.layout import (
     LEAST_HEIGHT,
     LEAST_WIDTH,
     Box,
@@ -15,16 +22,9 @@ from controlroom.console.arrange import (
     arrange,
     is_too_small,
 )
-from controlroom.console.draw.council import council_lines, swarm_summary
-from controlroom.console.draw.fleet import fleet_lines
-from controlroom.console.draw.incident import banner_lines, plan_lines, top_line
-from controlroom.console.draw.ledger import ledger_lines
-from controlroom.console.draw.slo import slo_lines, slo_title
-from controlroom.console.draw.text import Line
-from controlroom.console.draw.timeline import key_of, timeline_lines, whole_text
 from controlroom.console.panel import Panel
-from controlroom.shared.served import served
 from controlroom.shared.store import LinkStatus, Store
+from controlroom.shared.user_health import served
 from engine.stream.state import ScreenState
 
 PANELS = ("plan", "fleet", "timeline", "council", "slo", "ledger")

@@ -12,8 +12,8 @@ from textual.widgets import Input, Label, Static
 
 from controlroom.console.closing import ClosesOnce
 from controlroom.console.literal import literal
+from engine.core.types import MAX_TEXT
 from engine.stream.state import ScreenState
-from engine.vocabulary import MAX_TEXT
 
 Void = Callable[[ScreenState], str]
 """Callback that returns why a dialog no longer applies to the live state, or an empty string."""

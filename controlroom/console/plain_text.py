@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from controlroom.shared.drills import news
 from controlroom.shared.recording_player import PlaceLike
-from controlroom.shared.served import served
+from controlroom.shared.user_health import served
 from engine.stream.connection import Answered, Connected, Happened, LinkEvent, Received, Waiting
-from engine.stream.fold import growth
 from engine.stream.state import Health, IncidentRow, ScreenState, TimelineEntry
+from engine.stream.state_delta import growth
 
 _LEFT_OUT = frozenset({"certified", "probed", "elapsed", "closed"})
 """Timeline entry kinds that are not printed.

@@ -1,7 +1,7 @@
 """Rules for which deployment commands are available and which need a confirmation. No I/O."""
 
-from controlroom.shared.meaning import health_of
-from engine.stream.deploying import DeployVerb
+from controlroom.shared.row_accessors import health_of
+from engine.stream.deploy_commands import DeployVerb
 from engine.stream.state import DeployRow, Health, ScreenState
 
 __all__ = [

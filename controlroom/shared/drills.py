@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from controlroom.shared.meaning import passed
+from controlroom.shared.row_accessors import passed
 from engine.stream.state import ScreenState
 
 __all__ = ["QUESTION", "News", "Offer", "described", "news", "offers", "seed_of", "why_not"]

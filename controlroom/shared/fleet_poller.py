@@ -5,10 +5,10 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from controlroom.shared.fleets import FleetRow, Reached, row_of, worst_first
-from engine.stream.afar import Afar
 from engine.stream.connection import Connected, LinkEvent, Received, Waiting
 from engine.stream.link import Wish
-from engine.stream.runs import Place
+from engine.stream.local_instances import Place
+from engine.stream.remote import Afar
 from engine.stream.state import ScreenState
 
 __all__ = ["Fleet", "FleetPoller"]

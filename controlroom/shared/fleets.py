@@ -5,8 +5,8 @@ from enum import IntEnum
 
 import msgspec
 
-from controlroom.shared import orders
-from controlroom.shared.served import served
+from controlroom.shared import command_rules as orders
+from controlroom.shared.user_health import served
 from engine.stream.state import Health, IncidentRow, ScreenState
 
 __all__ = ["WORDS", "FleetRow", "Reached", "Standing", "row_of", "worst_first"]

@@ -3,11 +3,11 @@
 from pathlib import Path
 
 from controlroom.shared.fleet_poller import Fleet
-from engine.stream.afar import afar_named
+from engine.core.types import Digest
 from engine.stream.link import NotFound
-from engine.stream.remembered import Engines
-from engine.stream.runs import Place, live_runs
-from engine.vocabulary import Digest
+from engine.stream.local_instances import Place, live_runs
+from engine.stream.remote import afar_named
+from engine.stream.saved_engines import Engines
 
 __all__ = ["KnownFleets"]
 

@@ -34,7 +34,7 @@ class LinkLike(Protocol):
 
 
 class PlaceLike(Protocol):
-    """The data source of a UI client: an engine (``engine.stream.runs.Place``) or a recording."""
+    """The data source of a UI client: an engine (``engine.stream.local_instances.Place``) or a recording."""
 
     def operator(self) -> Operator:
         """Return the operator identity that signs commands for this source.

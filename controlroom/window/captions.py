@@ -7,10 +7,10 @@ delays the next one.
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from controlroom.shared.meaning import accepts, culprit_of, ended_well
-from controlroom.shared.served import served
+from controlroom.shared.row_accessors import accepts, culprit_of, ended_well
+from controlroom.shared.user_health import served
 from controlroom.window.cards import cut
-from controlroom.window.scene.episode import CARRY_S, FALL_S, FLY_S, NOT_DONE, UNKNOWN
+from controlroom.window.scene.incident_timing import CARRY_S, FALL_S, FLY_S, NOT_DONE, UNKNOWN
 from controlroom.window.scene.palette import BAD, GOLD, INK, KINDS, OK, WARN, Colour
 from controlroom.window.timeline import Mark
 from engine.stream.state import ScreenState

@@ -5,7 +5,7 @@ The painter decides the pixel layout. Every status has a symbol and a word as we
 
 from typing import NamedTuple
 
-from controlroom.shared.served import served
+from controlroom.shared.user_health import served
 from controlroom.window.scene.model import Frame
 from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS, OK, WARN, Colour
 from engine.stream.state import IncidentRow, ScreenState, SwarmRow

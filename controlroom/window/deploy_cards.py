@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from controlroom.shared.meaning import ended_badly, has_drifted, health_of
+from controlroom.shared.row_accessors import ended_badly, has_drifted, health_of
 from controlroom.window.cards import Card, Row, Span, Text, cut, text, wrapped
-from controlroom.window.inspecting import fact, heading
+from controlroom.window.detail_cards import fact, heading
 from controlroom.window.scene.palette import BAD, DIM, HEALTH, INK, KINDS, WARN
 from engine.stream.state import DeployRow
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from controlroom.window.scene.eye import ANGLE_DEG, Eye, look, overview
+from controlroom.window.scene.camera import ANGLE_DEG, Eye, look, overview
 
 FLIGHT_S = 0.9
 LOWEST, HIGHEST = math.radians(-8.0), math.radians(86.0)

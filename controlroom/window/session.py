@@ -11,8 +11,8 @@ import msgspec
 from controlroom.shared.store import Store
 from controlroom.window.captions import COUNCIL, SERVICE
 from controlroom.window.orbit import Orbit
-from controlroom.window.scene.council import HEIGHT as COUNCIL_HIGH
-from controlroom.window.scene.eye import Eye
+from controlroom.window.scene.agent_ring import HEIGHT as COUNCIL_HIGH
+from controlroom.window.scene.camera import Eye
 from controlroom.window.scene.model import Frame, Scene
 from controlroom.window.scene.picking import Picked, related, search
 from controlroom.window.timeline import Moment, Sent, Timeline

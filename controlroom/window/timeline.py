@@ -14,9 +14,9 @@ from operator import attrgetter
 
 import msgspec
 
-from engine.stream.fold import growth
+from engine.core.types import TraceEvent
 from engine.stream.state import ScreenState, TimelineEntry
-from engine.vocabulary import TraceEvent
+from engine.stream.state_delta import growth
 
 MAX_MOMENTS = 24_000
 """Number of states kept: 20 minutes at 20 per second. States share their unchanged rows."""

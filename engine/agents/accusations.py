@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from engine.ledger.replay import Replay
-from engine.vocabulary import AgentId, Convicted
+from engine.consensus.ledger.replay import Replay
+from engine.core.types import AgentId, Convicted
 
 
 class Accusations:

@@ -1,15 +1,15 @@
 """An agent's assessment of a plan, by common checks and the method of its role. No I/O."""
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
-from engine.agents.complaints import told_to_people
 from engine.agents.firsthand import is_relayed_only
 from engine.agents.judgement import Judgement
-from engine.agents.left_in_peace import refuses
+from engine.agents.orchestrator_findings import told_to_people
 from engine.agents.past_attempts import replaced
 from engine.agents.scope import suspects
-from engine.council import Council, Incident
+from engine.agents.suppression import refuses
+from engine.consensus.state_machine import Council, Incident
+from engine.core.types import Plan, Policy, Role, Verdict
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Plan, Policy, Role, Verdict
 
 
 def judge(

@@ -5,10 +5,10 @@ with its own history. It is reported if its minimum length has risen every minut
 and it is now several times longer than ever before.
 """
 
-from engine.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import Anomaly, ServiceName, Signal, SignalKind
 from engine.telemetry.history import Series
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Anomaly, ServiceName, Signal, SignalKind
 
 __all__ = ["backlogs", "growing_queue"]
 

@@ -4,7 +4,8 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from engine.agents.beyond_repair import released_ms
+from engine.agents.logged_causes import released_ms
+from engine.core.types import Evidence, ServiceName, Signal, SignalKind
 from engine.telemetry.probe_failures import (
     CERTIFICATE_EXPIRED,
     HEALTH_CHECK,
@@ -13,7 +14,6 @@ from engine.telemetry.probe_failures import (
     CheckFailure,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Evidence, ServiceName, Signal, SignalKind
 
 
 def own_failure(window: SlidingWindow, service: str, now_ms: int) -> CheckFailure | None:

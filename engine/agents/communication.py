@@ -11,15 +11,13 @@ which service is unresponsive. Log content is only compared, never treated as an
 template that is missing from the agent's own window is not accepted as evidence.
 """
 
-from engine.agents.dial_facts import dial_of, inside_of
 from engine.agents.judgement import Judgement, refusal
-from engine.agents.own_questions import gets_no_answer
+from engine.agents.probe_evidence import gets_no_answer
 from engine.agents.repair_fit import fits
-from engine.agents.whereabouts import store_in_trouble
-from engine.cluster.fleet_manifest import Manifest
-from engine.telemetry.probe_failures import reason_in
-from engine.telemetry.sliding_window import LogCount, SlidingWindow
-from engine.vocabulary import (
+from engine.agents.service_internals import dial_of, inside_of
+from engine.agents.symptom_location import store_in_trouble
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import (
     Adjust,
     Evidence,
     FaultKind,
@@ -31,6 +29,8 @@ from engine.vocabulary import (
     SignalKind,
     Verdict,
 )
+from engine.telemetry.probe_failures import reason_in
+from engine.telemetry.sliding_window import LogCount, SlidingWindow
 
 NOW_MS = 10_000
 SILENCE_MS = 2_000

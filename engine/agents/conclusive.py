@@ -5,11 +5,11 @@ The first moments of an incident often show only that requests are affected. The
 
 from collections.abc import Sequence
 
-from engine.agents.ill_links import READING_MS
+from engine.agents.broken_links import READING_MS
+from engine.agents.persistent_slowness import may_work_on
 from engine.agents.stopwatch import Now
-from engine.agents.too_slow import may_work_on
+from engine.core.types import FaultKind, Hypothesis, Plan, RestartService
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import FaultKind, Hypothesis, Plan, RestartService
 
 CONCLUSIVE_PERMILLE = ((0, 850), (1_500, 700), (3_000, 500), (5_000, 0))
 """Pairs of waiting time (ms) and the probability that the best hypothesis then needs.

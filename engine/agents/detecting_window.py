@@ -1,7 +1,7 @@
 """Construction of an agent's telemetry window with a detector attached. No I/O."""
 
-from engine.cluster.fleet_manifest import Manifest
-from engine.detection.live_detector import LiveDetector
+from engine.analysis.detection.live_detector import LiveDetector
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.telemetry.sliding_window import SlidingWindow
 
 

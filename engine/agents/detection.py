@@ -1,9 +1,9 @@
 """The detection role, which finds deviations from the baseline and the affected services. No I/O.
 
-Shares of failed and slow requests are tested with ``engine.senses.shares``. Failures must show in
+Shares of failed and slow requests are tested with ``engine.core.stats.ratios``. Failures must show in
 two scrapes. Latency must show in three, leaving out the worst two. A health check must fail three
 times, and not for all services at once. A service must be seen down twice. A resource that is
-approaching its limit (``engine.senses.outlook``) is also an anomaly, although nothing is affected
+approaching its limit (``engine.core.stats.exhaustion_forecasts``) is also an anomaly, although nothing is affected
 yet. Sustained anomalies in arbitrary metrics, traces or logs come from ``lasting_trouble``.
 
 During the first seconds, and while the window is stale, only external alerts are reported. Errors
@@ -15,29 +15,26 @@ probes.
 
 from collections.abc import Collection, Mapping, Sequence
 
-from engine.agents.aftermath import ALARM_PERMILLE, LEAST_REQUESTS, is_outside
-from engine.agents.aftermath import LEAST_RECOVERY_MS as LEAST_RECOVERY_MS
-from engine.agents.aftermath import SETTLED_SPAN_MS as SETTLED_SPAN_MS
-from engine.agents.aftermath import recovered as recovered
-from engine.agents.aftermath import worse as worse
 from engine.agents.backlogs import backlogs
-from engine.agents.beyond_repair import REPEATED
-from engine.agents.complaints import HEALTH_CHECK_MS, standing_complaint
+from engine.agents.clean_exits import has_quit, has_quit_unmissed, misses_stopped
 from engine.agents.judgement import Judgement
-from engine.agents.lasting_trouble import lasting
-from engine.agents.left_in_peace import calm_from_ms, dependents_of, is_stopped
+from engine.agents.logged_causes import REPEATED
 from engine.agents.old_logs import logs_a_fault, logs_errors, rests_on_old_lines
-from engine.agents.own_questions import SAID_PERMILLE, broken_promises
+from engine.agents.orchestrator_findings import HEALTH_CHECK_MS, standing_complaint
 from engine.agents.prediction import forecasts
-from engine.agents.quitting import has_quit, has_quit_unmissed, misses_stopped
-from engine.agents.whereabouts import shows_at
-from engine.cluster.complaints import Complaint
-from engine.cluster.fleet_manifest import Manifest
-from engine.senses.shares import SPANS_MS, Guard, Off, Tally, off, silence
-from engine.telemetry.samples import HealthAnswer
-from engine.telemetry.series import Counts, LinkSeries
-from engine.telemetry.sliding_window import Link, SlidingWindow
-from engine.vocabulary import (
+from engine.agents.probe_evidence import SAID_PERMILLE, broken_promises
+from engine.agents.recovery import ALARM_PERMILLE, LEAST_REQUESTS, is_outside
+from engine.agents.recovery import LEAST_RECOVERY_MS as LEAST_RECOVERY_MS
+from engine.agents.recovery import SETTLED_SPAN_MS as SETTLED_SPAN_MS
+from engine.agents.recovery import recovered as recovered
+from engine.agents.recovery import worse as worse
+from engine.agents.suppression import calm_from_ms, dependents_of, is_stopped
+from engine.agents.sustained_anomalies import lasting
+from engine.agents.symptom_location import shows_at
+from engine.consensus.cluster.findings import Complaint
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.stats.ratios import SPANS_MS, Guard, Off, Tally, off, silence
+from engine.core.types import (
     MAX_ITEMS,
     Anomaly,
     Evidence,
@@ -47,6 +44,9 @@ from engine.vocabulary import (
     SignalKind,
     Verdict,
 )
+from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.series import Counts, LinkSeries
+from engine.telemetry.sliding_window import Link, SlidingWindow
 
 WARM_UP_MS = 8_000
 """Time after the start of the fleet or the agent during which nothing is evaluated."""

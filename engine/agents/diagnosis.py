@@ -1,6 +1,6 @@
 """The diagnosis role, which finds the root-cause service and the kind of fault. No I/O.
 
-It uses ``engine.diagnosis``, which also diagnoses recordings. The input is the agent's own window:
+It uses ``engine.analysis.diagnosis``, which also diagnoses recordings. The input is the agent's own window:
 the history of logs and levels, call counts, and facts about process instances, releases, alerts and
 forecasts. The result is converted to the state machine's types.
 """
@@ -10,24 +10,22 @@ from functools import lru_cache
 
 import msgspec
 
-from engine.agents.beyond_repair import line_of_cause
+from engine.agents.broken_links import ill_callers
 from engine.agents.check_causes import with_reason
-from engine.agents.complaints import complaint_for_people
-from engine.agents.dial_facts import settings_changed_ms
 from engine.agents.exception_surges import last_words, outcry
 from engine.agents.facts import changed_ms, facts_of
-from engine.agents.ill_links import ill_callers
 from engine.agents.judgement import Judgement
-from engine.agents.lasting_trouble import began_ms
-from engine.agents.left_in_peace import is_stopped, overdue_starts
+from engine.agents.logged_causes import line_of_cause
 from engine.agents.new_errors import new_errors
-from engine.agents.own_questions import suffers_since_ms
+from engine.agents.orchestrator_findings import complaint_for_people
+from engine.agents.persistent_slowness import is_slow_for_good
+from engine.agents.probe_evidence import suffers_since_ms
 from engine.agents.repair_fit import fits
 from engine.agents.resource_kinds import resource_kind
-from engine.agents.too_slow import is_slow_for_good
-from engine.cluster.complaints import ComplaintKind
-from engine.cluster.fleet_manifest import Manifest
-from engine.diagnosis.calls import (
+from engine.agents.service_internals import settings_changed_ms
+from engine.agents.suppression import is_stopped, overdue_starts
+from engine.agents.sustained_anomalies import began_ms
+from engine.analysis.diagnosis.calls import (
     Earned,
     Graph,
     Trouble,
@@ -36,13 +34,14 @@ from engine.diagnosis.calls import (
     past_ill_links,
     troubles,
 )
-from engine.diagnosis.evidence import LEAST_WEIGHT, Ground, Reason
-from engine.diagnosis.facts import Fact, fact_reasons, left_waiting, onset_ms
-from engine.diagnosis.finding import NOTHING_FOUND, RULED_OUT, find
-from engine.diagnosis.kinds import kinds
-from engine.diagnosis.ranking import Ranking, Suspect
-from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
-from engine.vocabulary import (
+from engine.analysis.diagnosis.evidence import LEAST_WEIGHT, Ground, Reason
+from engine.analysis.diagnosis.facts import Fact, fact_reasons, left_waiting, onset_ms
+from engine.analysis.diagnosis.fault_kinds import kinds
+from engine.analysis.diagnosis.finding import NOTHING_FOUND, RULED_OUT, find
+from engine.analysis.diagnosis.ranking import Ranking, Suspect
+from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import (
     Adjust,
     Evidence,
     FaultKind,
@@ -56,6 +55,7 @@ from engine.vocabulary import (
     SignalKind,
     Verdict,
 )
+from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
 
 LATELY_MS = 10_000
 """How far back to look if the onset of the failure is unknown."""

@@ -9,12 +9,12 @@ clicks. Exceptions caused by a client's request or disconnect are ignored.
 import re
 from functools import lru_cache
 
-from engine.agents.beyond_repair import LATELY_MS, REFUSALS
+from engine.agents.logged_causes import LATELY_MS, REFUSALS
+from engine.core.types import ServiceName
 from engine.telemetry.bins import BIN_S
 from engine.telemetry.history import LogKey
-from engine.telemetry.loudness import LOUD, names_thrown
+from engine.telemetry.severity import LOUD, names_thrown
 from engine.telemetry.sliding_window import LogCount, SlidingWindow
-from engine.vocabulary import ServiceName
 
 __all__ = ["cry_of", "is_client_error", "last_words", "outcry"]
 

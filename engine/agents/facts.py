@@ -3,24 +3,24 @@
 from collections.abc import Collection, Mapping
 
 from engine.agents.backlogs import growing_queue
-from engine.agents.beyond_repair import line_of_cause, released_ms
+from engine.agents.broken_links import answers_somebody
 from engine.agents.check_causes import fails_tls, restart_cannot_fix
-from engine.agents.complaints import complaints_of
-from engine.agents.dial_facts import inside_of
+from engine.agents.clean_exits import has_quit_unmissed, is_missed
 from engine.agents.exception_surges import outcry
-from engine.agents.ill_links import answers_somebody
-from engine.agents.left_in_peace import calm_from_ms, is_stopped
-from engine.agents.own_questions import let_users_wait
+from engine.agents.logged_causes import line_of_cause, released_ms
+from engine.agents.orchestrator_findings import complaints_of
+from engine.agents.persistent_slowness import LOOK_BACK_MS, works_on
 from engine.agents.prediction import forecasts
-from engine.agents.quitting import has_quit_unmissed, is_missed
-from engine.agents.too_slow import LOOK_BACK_MS, works_on
-from engine.cluster.fleet_manifest import Manifest
-from engine.diagnosis.calls import Trouble
-from engine.diagnosis.facts import Fact
-from engine.diagnosis.inside import Inside
+from engine.agents.probe_evidence import let_users_wait
+from engine.agents.service_internals import inside_of
+from engine.agents.suppression import calm_from_ms, is_stopped
+from engine.analysis.diagnosis.calls import Trouble
+from engine.analysis.diagnosis.facts import Fact
+from engine.analysis.diagnosis.internal_state import Inside
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import ServiceName
 from engine.telemetry.samples import HealthAnswer
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import ServiceName
 
 BACK_OF_LATE_MS = 6_000
 LOUD = ("error", "critical")

@@ -9,10 +9,10 @@ evidence.
 from collections.abc import Collection, Iterator
 
 from engine.agents import detection
-from engine.agents.beyond_repair import NEWS_MS
-from engine.agents.lasting_trouble import lasting
+from engine.agents.logged_causes import NEWS_MS
+from engine.agents.sustained_anomalies import lasting
+from engine.core.types import Anomaly, ServiceName, SignalKind
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Anomaly, ServiceName, SignalKind
 
 __all__ = ["RELAYED_ONLY", "firsthand", "is_relayed_only"]
 

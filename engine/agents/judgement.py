@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.vocabulary import (
+from engine.core.types import (
     Evidence,
     FaultKind,
     Plan,

@@ -7,13 +7,13 @@ the service's log is the only evidence of where the failed probes end.
 from itertools import pairwise
 
 from engine.agents.exception_surges import is_client_error
-from engine.agents.left_in_peace import dependents_of, is_stopped
-from engine.agents.own_questions import REMEMBERED_MS, lately
-from engine.telemetry.loudness import names_thrown
+from engine.agents.probe_evidence import REMEMBERED_MS, lately
+from engine.agents.suppression import dependents_of, is_stopped
+from engine.core.types import ServiceName
 from engine.telemetry.probe_failures import PROBE, status_reason
 from engine.telemetry.series import LinkSeries
+from engine.telemetry.severity import names_thrown
 from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
-from engine.vocabulary import ServiceName
 
 MIN_LINES = 2
 CURRENT_MS = 30_000

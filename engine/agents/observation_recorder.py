@@ -11,9 +11,9 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.agents.stopwatch import Now
-from engine.council import Council, Happening, IncidentStatus
-from engine.council.entry_times import BOOKKEEPING, HORIZON
-from engine.vocabulary import (
+from engine.consensus.state_machine import Council, Happening, IncidentStatus
+from engine.consensus.state_machine.entry_times import BOOKKEEPING, HORIZON
+from engine.core.types import (
     MAX_ITEMS,
     AgentId,
     EntryTime,

@@ -1,12 +1,12 @@
 """Whether a log still shows a fault after an incident has ended. No I/O."""
 
-from engine.agents.beyond_repair import LATELY_MS, LOUD, REPEATED, insists, line_of_cause
+from engine.agents.clean_exits import LOGGED_MS
 from engine.agents.exception_surges import LOUD_LEVELS, outcry
-from engine.agents.lasting_trouble import onsets_ms
-from engine.agents.quitting import LOGGED_MS
-from engine.life import Who
+from engine.agents.logged_causes import LATELY_MS, LOUD, REPEATED, insists, line_of_cause
+from engine.agents.sustained_anomalies import onsets_ms
+from engine.core.lifecycle import Who
+from engine.core.types import ServiceName, Signal, SignalKind
 from engine.telemetry.sliding_window import LogCount, SlidingWindow
-from engine.vocabulary import ServiceName, Signal, SignalKind
 
 IN_TRANSIT_MS = 1_000
 """Lines that are read this soon after the end of an incident may have been written before it."""

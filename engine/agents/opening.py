@@ -1,19 +1,18 @@
 """How an agent warns of forecast problems, opens incidents and confirms others' claims. No I/O.
 
-``engine.council.seeing`` applies these operations to the state machine.
+``engine.consensus.state_machine.incident_opening`` applies these operations to the state machine.
 """
 
 from collections.abc import Iterator, Sequence
 
 from engine.agents import detection, prediction
-from engine.agents.belonging import Belongings
-from engine.agents.left_in_peace import awaits_status
 from engine.agents.scope import Scope, causes_of, joined_subjects
 from engine.agents.stopwatch import Now
-from engine.council import Council, Incident
-from engine.council.seeing import MAX_OPEN_INCIDENTS
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.agents.suppression import awaits_status
+from engine.agents.symptom_attribution import Belongings
+from engine.consensus.state_machine import Council, Incident
+from engine.consensus.state_machine.incident_opening import MAX_OPEN_INCIDENTS
+from engine.core.types import (
     MAX_ITEMS,
     AgentId,
     Anomaly,
@@ -26,6 +25,7 @@ from engine.vocabulary import (
     SignalKind,
     Warned,
 )
+from engine.telemetry.sliding_window import SlidingWindow
 
 DEPUTY_OPENS_AFTER_MS = 1_500
 """How long an agent without the detection role waits before it opens an incident itself.

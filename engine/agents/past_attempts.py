@@ -3,11 +3,10 @@
 from collections import Counter
 from collections.abc import Collection, Iterator
 
-from engine.agents.left_in_peace import is_stopped
-from engine.cluster.action_catalogue import tag_of
-from engine.council import Attempt, Incident
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.agents.suppression import is_stopped
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.state_machine import Attempt, Incident
+from engine.core.types import (
     Adjust,
     Generation,
     Knob,
@@ -17,6 +16,7 @@ from engine.vocabulary import (
     RollBack,
     ServiceName,
 )
+from engine.telemetry.sliding_window import SlidingWindow
 
 TRIES = 2
 """Tries for an action that could not be executed. For example, a port may have been busy at first."""

@@ -1,23 +1,21 @@
 """The prediction role, which forecasts resource exhaustion and self-recovery. No I/O.
 
-Forecasts come from the agent's own window (``engine.senses.outlook``), by the same method that is
+Forecasts come from the agent's own window (``engine.core.stats.exhaustion_forecasts``), by the same method that is
 used for recordings. A forecast is reported to the state machine at once. It justifies an action
 only if the limit is too near for an operator to respond in time.
 """
 
 import msgspec
 
-from engine.agents.complaints import has_failing_replica
-from engine.agents.dial_facts import settings_changed_ms
 from engine.agents.judgement import Judgement, claimed_signal
-from engine.agents.own_questions import gets_no_answer
-from engine.agents.whereabouts import did_well_since, shows_at
-from engine.cluster.fleet_manifest import Manifest
-from engine.diagnosis.calls import LEAST_BAD
-from engine.senses.outlook import Foreseen
-from engine.telemetry.series import LinkSeries
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.agents.orchestrator_findings import has_failing_replica
+from engine.agents.probe_evidence import gets_no_answer
+from engine.agents.service_internals import settings_changed_ms
+from engine.agents.symptom_location import did_well_since, shows_at
+from engine.analysis.diagnosis.calls import LEAST_BAD
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.stats.exhaustion_forecasts import Foreseen
+from engine.core.types import (
     Adjust,
     Anomaly,
     Evidence,
@@ -31,6 +29,8 @@ from engine.vocabulary import (
     SignalKind,
     Verdict,
 )
+from engine.telemetry.series import LinkSeries
+from engine.telemetry.sliding_window import SlidingWindow
 
 HORIZON_MS = 600_000
 """The swarm acts on a limit that is reached within this time. Later ones only cause a warning."""

@@ -7,8 +7,8 @@ enlarged, a blocking session is ended, and a broken route is bypassed.
 from collections.abc import Mapping
 from types import MappingProxyType
 
-from engine.cluster.action_catalogue import tag_of
-from engine.vocabulary import FaultKind, Repair
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.core.types import FaultKind, Repair
 
 _OF_RUNS = frozenset(
     {

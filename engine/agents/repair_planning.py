@@ -14,20 +14,18 @@ is not repeated within an incident. Latency is not acted on while the whole mach
 from collections.abc import Sequence
 
 from engine.agents import detection
-from engine.agents.complaints import has_failing_replica, told_to_people
-from engine.agents.dial_facts import inside_of
 from engine.agents.facts import changed_ms
 from engine.agents.judgement import Judgement, refusal
-from engine.agents.left_in_peace import why_not_now
-from engine.agents.too_slow import works_on
-from engine.agents.ways import asked_again, ill_ways, other_ways, runs_to_spare
-from engine.agents.whereabouts import store_in_trouble
-from engine.cluster import action_catalogue
-from engine.cluster.catalogues import NEWEST, Catalogue
-from engine.cluster.fleet_manifest import Manifest, ServiceStatus
-from engine.telemetry.samples import HealthAnswer
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.agents.orchestrator_findings import has_failing_replica, told_to_people
+from engine.agents.persistent_slowness import works_on
+from engine.agents.routes import asked_again, ill_ways, other_ways, runs_to_spare
+from engine.agents.service_internals import inside_of
+from engine.agents.suppression import why_not_now
+from engine.agents.symptom_location import store_in_trouble
+from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.catalogues import NEWEST, Catalogue
+from engine.consensus.cluster.fleet_manifest import Manifest, ServiceStatus
+from engine.core.types import (
     Adjust,
     Deploy,
     EndSession,
@@ -45,6 +43,8 @@ from engine.vocabulary import (
     SignalKind,
     Verdict,
 )
+from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.sliding_window import SlidingWindow
 
 SHED_S = 10
 """Duration of load shedding, which is enough for a service to catch up."""

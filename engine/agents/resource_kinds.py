@@ -5,9 +5,9 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from engine.council.operation_sizes import is_later
+from engine.consensus.state_machine.operation_sizes import is_later
+from engine.core.types import Evidence, Hypothesis, SignalKind
 from engine.telemetry.observations_to_records import USED_SHARE
-from engine.vocabulary import Evidence, Hypothesis, SignalKind
 
 _SPLIT = re.compile(r"[^A-Za-z0-9]+|(?<=[a-z0-9])(?=[A-Z])")
 _WORDS = {

@@ -9,12 +9,12 @@ outside the scope is a separate incident, and so is one that begins later (``bel
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from engine.agents.aftermath import ALARM_PERMILLE, is_outside
 from engine.agents.diagnosis import graph_of
-from engine.cluster.fleet_manifest import Manifest
-from engine.council import Council, Incident, IncidentStatus
-from engine.council.state import WITH_PEOPLE
-from engine.vocabulary import Anomaly, ServiceName, SignalKind
+from engine.agents.recovery import ALARM_PERMILLE, is_outside
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.state_machine import Council, Incident, IncidentStatus
+from engine.consensus.state_machine.state import WITH_PEOPLE
+from engine.core.types import Anomaly, ServiceName, SignalKind
 
 _STARVED = frozenset({SignalKind.TRAFFIC, SignalKind.LATENCY})
 """The effects of a degraded service on its dependencies: it calls them late or not at all."""

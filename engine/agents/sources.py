@@ -1,22 +1,22 @@
 """The sources that showed an incident to an agent, and whether they have recovered. No I/O.
 
 An agent that has just started has seen no failure and could mistake that for recovery. The sources
-that opened an incident are therefore recorded in the ledger (``engine.council.sources``). An agent
+that opened an incident are therefore recorded in the ledger (``engine.consensus.state_machine.sources``). An agent
 reports recovery only after a good result from each of them. Where all telemetry is expected, as in
 the demo, missing data never counts as healthy, so no sources are cited.
 """
 
 from collections.abc import Iterable, Iterator
 
-from engine.agents.left_in_peace import is_stopped
-from engine.agents.own_questions import is_kept_again
-from engine.agents.quitting import has_quit_unmissed
+from engine.agents.clean_exits import has_quit_unmissed
+from engine.agents.probe_evidence import is_kept_again
 from engine.agents.scope import split_off
-from engine.codec import digest_of
-from engine.council import Council, Incident
-from engine.life import State
+from engine.agents.suppression import is_stopped
+from engine.consensus.state_machine import Council, Incident
+from engine.core.codec import digest_of
+from engine.core.lifecycle import State
+from engine.core.types import MAX_ITEMS, AgentId, Anomaly, Signal, SignalKind, Source, SourceKind
 from engine.telemetry.sliding_window import USERS, SlidingWindow, unanswered, unkept
-from engine.vocabulary import MAX_ITEMS, AgentId, Anomaly, Signal, SignalKind, Source, SourceKind
 
 DIGEST_BYTES = 8
 """Enough to distinguish the alerts of one service."""

@@ -6,10 +6,10 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from engine.append_file import AppendFile
-from engine.codec import Malformed, decode, encode
-from engine.files import PRIVATE, replace_file
-from engine.vocabulary import Operation
+from engine.core.codec import Malformed, decode, encode
+from engine.core.io.append_file import AppendFile
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.types import Operation
 
 MAX_KEPT = 512
 """Maximum number of statements to keep. Older ones belong to incidents that closed long ago."""

@@ -4,8 +4,8 @@ from collections.abc import Collection
 
 import msgspec
 
-from engine.council import Incident, IncidentStatus
-from engine.vocabulary import IncidentKey
+from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.core.types import IncidentKey
 
 _LET_IN = "let in"
 """Key for the time at which an attempt stopped shedding load. It is stored like a status."""

@@ -4,15 +4,16 @@
 open incidents.
 """
 
-from engine.agents import aftermath, prediction
-from engine.agents.own_questions import has_seen_it_end
+from engine.agents import prediction
+from engine.agents import recovery as aftermath
 from engine.agents.past_attempts import did_not_hold, lapses_ms, still_turns_away, turned_away_ms
+from engine.agents.probe_evidence import has_seen_it_end
 from engine.agents.scope import causes_of, joined_services, shown_elsewhere, split_off
 from engine.agents.stopwatch import Now, Stopwatch
-from engine.cluster.fleet_manifest import Manifest
-from engine.council import Council, Incident
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.state_machine import Council, Incident
+from engine.core.types import Cited, ServiceName
 from engine.telemetry.sliding_window import Link, SlidingWindow
-from engine.vocabulary import Cited, ServiceName
 
 
 def is_over(

@@ -3,10 +3,10 @@
 import argparse
 import os
 
-from engine.actuator.process import Abroad, run_actuator
 from engine.cli import CommandError
-from engine.cli.part import add_place, add_run_dir, address, paths_of, run_part
-from engine.stream import runs
+from engine.cli.component import add_place, add_run_dir, address, paths_of, run_part
+from engine.server.actuator_process import Abroad, run_actuator
+from engine.stream import local_instances as runs
 
 __all__ = ["add_arguments", "run"]
 

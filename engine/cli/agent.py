@@ -4,11 +4,11 @@ import argparse
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.part import add_place, paths_of, run_named, run_part
+from engine.cli.component import add_place, paths_of, run_named, run_part
 from engine.cli.replace import WITHIN_S, replace_agent
-from engine.cluster.agent_generations import MOST_GENERATIONS
-from engine.paths import RunPaths
-from engine.vocabulary import AgentId, AuthorId, Role
+from engine.consensus.cluster.agent_generations import MOST_GENERATIONS
+from engine.core.paths import RunPaths
+from engine.core.types import AgentId, AuthorId, Role
 
 __all__ = ["add_arguments", "agent_id", "run"]
 
@@ -50,10 +50,10 @@ def agent_id(text: str) -> AgentId:
 
 def _replace(paths: RunPaths, agent: AgentId, within_s: float) -> int:
     """Replace ``agent`` with a new one on the engine's host, and return the exit code."""
-    from engine.cli.asking import run_errand
-    from engine.cli.spreading import move_agents  # Not needed to run an agent.
-    from engine.places.enrolment import hosted_anywhere
-    from engine.places.spreading import HERE
+    from engine.cli.move_agents import move_agents  # Not needed to run an agent.
+    from engine.cli.operator_client import run_errand
+    from engine.server.nodes.agent_placement import HERE
+    from engine.server.nodes.enrolment import hosted_anywhere
 
     if agent not in {it for it, _ in hosted_anywhere(paths)}:
         return replace_agent(paths, agent, within_s)
@@ -73,7 +73,7 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError("name --run-dir and --id, or: agent replace ID", exit_code=2)
     if not 0 <= args.generation <= MOST_GENERATIONS:
         raise CommandError(f"--generation takes 0 to {MOST_GENERATIONS}", exit_code=2)
-    from engine.agents.process import run_agent  # Slow; most importers do not need it.
+    from engine.server.agent_process import run_agent  # Slow; most importers do not need it.
 
     part = run_agent(paths_of(args), args.id, generation=args.generation, servers=args.bus)
     return run_part(part)

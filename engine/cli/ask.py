@@ -11,18 +11,18 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from engine.cli import CommandError
+from engine.cli.engine_selection import read_there
 from engine.cli.incident import LEAST_WIDTH, WIDEST, add_place, newest_run, terminal_width
-from engine.cli.which_engine import read_there
-from engine.codec import Malformed
-from engine.stream.runs import live_runs
+from engine.core.codec import Malformed
+from engine.stream.local_instances import live_runs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from engine.answering.answer import Answer
-    from engine.answering.library import Library
-    from engine.answering.plain_answer import Known
-    from engine.scribe.order import Order, Written
+    from engine.incidents.ask.answer import Answer
+    from engine.incidents.ask.builtin_answer import Known
+    from engine.incidents.ask.lookup import Library
+    from engine.llm.request import Order, Written
 
     More = Callable[[Order], Order]
 
@@ -64,9 +64,9 @@ def run(args: argparse.Namespace) -> int:
     """
     if (code := read_there(args)) is not None:
         return code
-    from engine.answering.ids import parse
-    from engine.answering.library import Library
-    from engine.postmortem.past import ledger_at
+    from engine.incidents.ask.evidence_ids import parse
+    from engine.incidents.ask.lookup import Library
+    from engine.incidents.postmortem.history import ledger_at
 
     if args.json and args.postmortem:
         raise CommandError("a draft is Markdown: leave out --json", exit_code=2)
@@ -106,16 +106,16 @@ def _answer(
     args: argparse.Namespace, known: "Known", library: "Library", given: str, folder: Path | None
 ) -> None:
     """Print the built-in answer at once, and replace it with the LLM's answer if there is one."""
-    from engine.answering.asking import scribe_of
-    from engine.answering.briefing import order_of
-    from engine.answering.given import about_change
-    from engine.answering.others import with_others
-    from engine.answering.plain_answer import answer
-    from engine.answering.rewriting import first_line, with_story
-    from engine.postmortem.log_examples import with_log_examples
-    from engine.postmortem.past import zone_at
-    from engine.postmortem.template import Format, write
-    from engine.scribe.order import Task
+    from engine.incidents.ask.briefing import order_of
+    from engine.incidents.ask.builtin_answer import answer
+    from engine.incidents.ask.external_context import with_others
+    from engine.incidents.ask.flow import scribe_of
+    from engine.incidents.ask.pasted_input import about_change
+    from engine.incidents.ask.rewriting import first_line, with_story
+    from engine.incidents.postmortem.history import zone_at
+    from engine.incidents.postmortem.log_examples import with_log_examples
+    from engine.incidents.postmortem.template import Format, write
+    from engine.llm.request import Task
 
     services = tuple(it.name for it in library.fleet.service)
     more = partial(with_others, library.ledger, known, _progress)
@@ -143,9 +143,9 @@ def _answer(
 
 def _explain_line(args: argparse.Namespace) -> None:
     """Explain a log line. This needs no ledger."""
-    from engine.answering.asking import scribe_of
-    from engine.answering.given import about_line
-    from engine.scribe.order import Order, Task
+    from engine.incidents.ask.flow import scribe_of
+    from engine.incidents.ask.pasted_input import about_line
+    from engine.llm.request import Order, Task
     from engine.telemetry.templates import typed
 
     live = live_runs()
@@ -164,7 +164,7 @@ def _say(
     as_json: bool,
 ) -> None:
     """Print the answer. On a terminal, show the built-in answer until the LLM's arrives."""
-    from engine.answering.rewriting import rewritten
+    from engine.incidents.ask.rewriting import rewritten
 
     if as_json:
         written = _written(order, scribe, more)
@@ -187,8 +187,8 @@ def _written(order: "Order", scribe: Path | None, more: "More") -> "Written | No
     The reason for a failure goes to standard error. ``more`` adds context that is slow to collect,
     so it is called only after the built-in answer has been printed.
     """
-    from engine.answering.asking import written_by_model
-    from engine.scribe.order import Written
+    from engine.incidents.ask.flow import written_by_model
+    from engine.llm.request import Written
 
     if scribe is None:
         return None
@@ -201,8 +201,8 @@ def _written(order: "Order", scribe: Path | None, more: "More") -> "Written | No
 
 
 def _show_evidence(lines: "Iterable[str]", *, as_json: bool) -> None:
-    from engine.answering.answer import Answer, Part, Statement
-    from engine.postmortem.plain import plain
+    from engine.incidents.ask.answer import Answer, Part, Statement
+    from engine.incidents.postmortem.escaping import plain
 
     if not as_json:
         print("\n".join(map(plain, lines)))
@@ -220,7 +220,7 @@ def _write_json(answer: "Answer") -> None:
 
 def _show(answer: "Answer") -> int:
     """Print ``answer`` and return the number of lines printed."""
-    from engine.answering.answer import in_words
+    from engine.incidents.ask.answer import in_words
 
     width = terminal_width(PIPED_WIDTH)
     text = in_words(answer, min(max(width, LEAST_WIDTH), WIDEST))

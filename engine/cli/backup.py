@@ -6,11 +6,11 @@ import time
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.part import add_which_run, run_named
+from engine.cli.component import add_which_run, run_named
 from engine.cli.transfer import Progress
-from engine.codec import Malformed
-from engine.run_folder.backup import back_up
-from engine.run_folder.disk_space import in_words
+from engine.core.codec import Malformed
+from engine.server.data_dir.backup import back_up
+from engine.server.data_dir.disk_space import in_words
 
 __all__ = ["add_arguments", "run"]
 

@@ -3,12 +3,12 @@
 import argparse
 from pathlib import Path
 
-from engine.bus.cluster import Place, become_server, prepare_server
-from engine.bus.server import ServerMissing
-from engine.bus.subjects import name_in_subject
 from engine.cli import CommandError
-from engine.cli.part import add_run_dir, address, run_part
-from engine.paths import RunPaths
+from engine.cli.component import add_run_dir, address, run_part
+from engine.consensus.bus.cluster import Place, become_server, prepare_server
+from engine.consensus.bus.server import ServerMissing
+from engine.consensus.bus.subjects import name_in_subject
+from engine.core.paths import RunPaths
 
 __all__ = ["add_arguments", "run"]
 

@@ -3,13 +3,13 @@
 import argparse
 
 from engine.cli import CommandError
-from engine.cli.asking import Asking, run_errand
-from engine.cli.order import require_duty, standing_of
-from engine.cli.which_engine import add_which_engine
-from engine.paths import RunPaths
-from engine.places.bus_servers import BusServers
-from engine.stream.afar import Afar
-from engine.vocabulary import AuthorId, Duty
+from engine.cli.engine_selection import add_which_engine
+from engine.cli.operator_client import Asking, run_errand
+from engine.cli.submit import require_duty, standing_of
+from engine.core.paths import RunPaths
+from engine.core.types import AuthorId, Duty
+from engine.server.nodes.bus_servers import BusServers
+from engine.stream.remote import Afar
 
 __all__ = ["add_bus_arguments", "allow_bus_server", "describe_bus_server", "run_bus"]
 

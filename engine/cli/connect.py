@@ -13,16 +13,16 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli.edited_settings import check, put
-from engine.cli.questions import Questions
-from engine.codec import Malformed
-from engine.orchestrators.registry import ORCHESTRATORS
-from engine.toml_files import toml_text
+from engine.cli.prompts import Questions
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import toml_text
+from engine.remediation.orchestrators.registry import ORCHESTRATORS
 
 if TYPE_CHECKING:
-    from engine.discovery.look_around import Surroundings
-    from engine.orchestrators.found import Found, Looked, Promised
-    from engine.orchestrators.where import Where
-    from engine.settings import Promise
+    from engine.config.discovery.scan import Surroundings
+    from engine.config.loader import Promise
+    from engine.remediation.orchestrators.discovered import Found, Looked, Promised
+    from engine.remediation.orchestrators.discovery_options import Where
 
 __all__ = ["add_arguments", "add_to", "add_where", "run", "where_of"]
 
@@ -108,9 +108,9 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: No service was found, or the file cannot be read or written.
     """
-    from engine.discovery.file_text import is_said_again
-    from engine.discovery.look_around import look_around
-    from engine.discovery.table import calls_lines, looked_lines, promise_lines, table_lines
+    from engine.config.discovery.scan import look_around
+    from engine.config.discovery.settings_text import is_said_again
+    from engine.config.discovery.table import calls_lines, looked_lines, promise_lines, table_lines
 
     # With --rights, standard output is usually redirected to a file.
     progress = sys.stderr if args.rights else sys.stdout
@@ -130,14 +130,14 @@ def run(args: argparse.Namespace) -> int:
             "docs/operations.md"
         )
     if args.rights:
-        from engine.discovery.rights import rights_text
+        from engine.config.discovery.permissions import rights_text
 
         _say(rights_text(found.services, getpass.getuser()))
         return 0
     if args.keep:
         # Imported late because it loads the whole engine, which is slower than everything else
         # here.
-        from engine.cli.keep import promised_there
+        from engine.cli.install import promised_there
 
         there = promised_there(found.promise, found.services, where.context)
         found = msgspec.structs.replace(found, promise=there)
@@ -153,7 +153,7 @@ def run(args: argparse.Namespace) -> int:
     if found.promise and not found.promise.is_reached:
         found = msgspec.structs.replace(found, promise=None)
     if args.keep:
-        from engine.cli.keep import check as check_keeping
+        from engine.cli.install import check as check_keeping
 
         check_keeping(args.file, found.services, where.context, args.image)
     again = False
@@ -163,7 +163,7 @@ def run(args: argparse.Namespace) -> int:
     else:
         _write(args, found, questions)
     if args.keep:
-        from engine.cli.keep import keep
+        from engine.cli.install import keep
 
         return keep(args.file, found.services, where.context, args.image, questions)
     if args.no_start:
@@ -180,10 +180,10 @@ def _say(*lines: str) -> None:
 
 async def where_of(args: argparse.Namespace, questions: Questions) -> "Where":
     """Return where to discover services. Ask the user before including a remote cluster or Docker host."""
-    from engine.orchestrators.docker.find import docker_host
-    from engine.orchestrators.kubernetes.find import kubernetes_context
-    from engine.orchestrators.kubernetes.listed import is_near
-    from engine.orchestrators.where import PROMETHEUS, Where
+    from engine.remediation.orchestrators.discovery_options import PROMETHEUS, Where
+    from engine.remediation.orchestrators.docker.find import docker_host
+    from engine.remediation.orchestrators.kubernetes.find import kubernetes_context
+    from engine.remediation.orchestrators.kubernetes.inventory import is_near
 
     if args.prometheus and "@" in args.prometheus:
         raise CommandError(
@@ -218,8 +218,8 @@ async def where_of(args: argparse.Namespace, questions: Questions) -> "Where":
 
 
 def _write(args: argparse.Namespace, found: "Surroundings", questions: Questions) -> None:
-    from engine.discovery.file_text import free_ports, whole_text
-    from engine.discovery.processes import taken_ports
+    from engine.config.discovery.processes import taken_ports
+    from engine.config.discovery.settings_text import free_ports, whole_text
 
     mode = args.may or questions.choice("What may it do alone?", MODES, "observe")
     port = free_ports(taken_ports(), PORTS)
@@ -247,9 +247,9 @@ def _written(file: Path, found: "Surroundings") -> "tuple[Promised | None, bool]
 
     Errors in the file are ignored here. ``add_to`` reports them.
     """
-    from engine.discovery.in_front import who_answers
-    from engine.orchestrators.found import Promised
-    from engine.settings import read_settings
+    from engine.config.discovery.probe_target import who_answers
+    from engine.config.loader import read_settings
+    from engine.remediation.orchestrators.discovered import Promised
 
     try:
         settings, manifest, _ = read_settings(file)
@@ -268,8 +268,8 @@ def _probe_warning(written: "Promise", found: "Surroundings", known: Container[s
     """Return a warning if the configured probe fails and discovery found a better one."""
     from engine.cli.doctor_probe import examine_probe
     from engine.cli.finding import Status
-    from engine.discovery.file_text import promise_text
-    from engine.discovery.site_requests import is_local
+    from engine.config.discovery.settings_text import promise_text
+    from engine.config.discovery.site_requests import is_local
 
     better = found.promise
     if better is None or not written.url:
@@ -293,9 +293,9 @@ def _probe_warning(written: "Promise", found: "Surroundings", known: Container[s
 
 def add_to(args: argparse.Namespace, found: "Surroundings", questions: Questions) -> None:
     """Show discovered items that the settings file lacks, and add them if the user agrees."""
-    from engine.discovery.file_text import call_text, promise_text, services_text
-    from engine.discovery.news import new_calls, news
-    from engine.settings import read_settings
+    from engine.config.discovery.settings_diff import new_calls, news
+    from engine.config.discovery.settings_text import call_text, promise_text, services_text
+    from engine.config.loader import read_settings
 
     try:
         settings, manifest, _ = read_settings(args.file)
@@ -335,7 +335,7 @@ def _allow(file: Path, mode: str) -> None:
     Raises:
         CommandError: The policy is in another file.
     """
-    from engine.discovery.file_text import with_mode
+    from engine.config.discovery.settings_text import with_mode
 
     before = toml_text(file)
     text = with_mode(before, mode)

@@ -21,8 +21,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Uninstall the service and print what remains."""
-    from engine.cli.applied_rights import tell_of_rights
-    from engine.cli.keep import disconnect
+    from engine.cli.applied_permissions import tell_of_rights
+    from engine.cli.install import disconnect
 
     ran_there = args.file.with_suffix(".kubernetes.yaml").exists()
     code = disconnect(args.file)

@@ -18,9 +18,9 @@ from engine.cli import CommandError
 from engine.cli.extras import ensure, installing, missing
 from engine.cli.finding import Finding, Status
 from engine.cli.program import INSTALLED
-from engine.postmortem.plain import plain as one_line
-from engine.process import server_binaries
-from engine.url_passwords import mask_url_passwords
+from engine.core.net.url_passwords import mask_url_passwords
+from engine.core.process import server_binaries
+from engine.incidents.postmortem.escaping import plain as one_line
 
 __all__ = ["Finding", "Status", "add_arguments", "examine", "run", "text_of"]
 
@@ -87,7 +87,7 @@ def _everything(config: Path | None, run_dir: Path | None) -> Iterator[Finding]:
         from engine.cli.doctor_settings import examine_settings
 
         yield from examine_settings(config)
-    from engine.cli.doctor_run import examine_run, newest_run
+    from engine.cli.doctor_instance import examine_run, newest_run
 
     root = run_dir or newest_run()
     if root is not None:

@@ -6,9 +6,9 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.cli.finding import Finding, Status
-from engine.run_folder.contents import MIB, Share, shares, uses
-from engine.run_folder.disk_space import Space, in_words, trouble_in_words
-from engine.run_folder.snapshot import files_below
+from engine.server.data_dir.contents import MIB, Share, shares, uses
+from engine.server.data_dir.disk_space import Space, in_words, trouble_in_words
+from engine.server.data_dir.snapshot import files_below
 
 SMALL = MIB // 4
 """File kinds below this size are summarised in one line, unless they have a problem."""

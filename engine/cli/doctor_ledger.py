@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from engine.cli.finding import Finding, Status
-from engine.codec import Malformed
-from engine.ledger.follower import fault_in
-from engine.ledger.gaps import find_gap, missing_archives
-from engine.paths import RunPaths
+from engine.consensus.ledger.follower import fault_in
+from engine.consensus.ledger.gaps import find_gap, missing_archives
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
 
 _NAME = "ledger"
 

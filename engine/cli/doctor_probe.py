@@ -3,12 +3,12 @@
 import aiohttp
 
 from engine.cli.finding import Finding, Status
-from engine.settings import Promise
+from engine.config.loader import Promise
 from engine.telemetry.adapters.health_probe import probe
 from engine.telemetry.adapters.health_tls import Trust
+from engine.telemetry.probe_schedule import PATIENCE_MS
 from engine.telemetry.redaction import redact
 from engine.telemetry.samples import HealthAnswer
-from engine.telemetry.turns import PATIENCE_MS
 
 
 async def examine_probe(settings: Promise) -> Finding:

@@ -6,22 +6,22 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
-from engine.aws.bindings import Binding
-from engine.cli.doctor_models import examine_models
-from engine.cli.doctor_tell import examine_handover, examine_tell
+from engine.cli.doctor_llm import examine_models
+from engine.cli.doctor_notify import examine_handover, examine_tell
 from engine.cli.finding import Finding, Status
-from engine.cluster.founding import swarm_of
-from engine.codec import Malformed
-from engine.life import Phase
-from engine.mcp.settings import ForeignServer
-from engine.mcp.told import one_line
-from engine.orchestrators.look import Unreadable
-from engine.orchestrators.own_dials import OwnDial
-from engine.repository import objection_to
-from engine.resources.bindings import Command, LocalBinding, on_aws, on_this_machine
-from engine.resources.dial_reader import value_of
-from engine.resources.reader import look_at
-from engine.settings import Settings, read_settings
+from engine.config.loader import Settings, read_settings
+from engine.consensus.cluster.bootstrap import swarm_of
+from engine.core.aws.bindings import Binding
+from engine.core.codec import Malformed
+from engine.core.lifecycle import Phase
+from engine.incidents.git_changes import objection_to
+from engine.llm.mcp.settings import ForeignServer
+from engine.llm.mcp.tool_results import one_line
+from engine.remediation.orchestrators.custom_parameters import OwnDial
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.resources.bindings import Command, LocalBinding, on_aws, on_this_machine
+from engine.remediation.resources.parameter_reader import value_of
+from engine.remediation.resources.reader import look_at
 from engine.telemetry.adapters.prometheus_settings import Server
 from engine.telemetry.log_rotation import current_file
 
@@ -141,7 +141,7 @@ def _written(settings: Settings, file: Path) -> Iterator[Finding]:
 
 
 def _runbooks(folder: Path) -> Finding:
-    from engine.library.folder import walk
+    from engine.incidents.runbooks.directory import walk
 
     try:
         found = walk(folder)
@@ -160,7 +160,7 @@ def _repository(place: Path) -> Finding:
 
 async def _foreign(name: str, server: ForeignServer) -> Finding:
     """Check that an external MCP server offers every tool that the settings name."""
-    from engine.mcp.foreign import offered_by
+    from engine.llm.mcp.external_tools import offered_by
 
     try:
         missing = server.tools.keys() - await offered_by(server)
@@ -208,8 +208,8 @@ async def _dial(service: str, own: OwnDial) -> Finding:
 
 def _aws(settings: Settings) -> Iterator[Finding]:
     try:
-        from engine.aws.clients import AWS_ERRORS, Client, client, code_of
-        from engine.aws.runs import Runs
+        from engine.core.aws.clients import AWS_ERRORS, Client, client, code_of
+        from engine.core.aws.instances import Runs
     except ImportError:
         yield Finding("AWS", Status.MISSING, "boto3 is not installed", "make venv")
         return

@@ -5,8 +5,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.codec import Malformed
-from engine.toml_files import replace_toml
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import replace_toml
 
 __all__ = ["check", "put"]
 
@@ -18,7 +18,7 @@ def check(text: str, file: Path, read: Callable[[Path], object] | None = None) -
         CommandError: The text is invalid.
     """
     # Imported late: discovery and --help do not need the settings loader.
-    from engine.settings import read_settings
+    from engine.config.loader import read_settings
 
     # In the same directory, because the settings may contain relative paths.
     draft = file.with_name(f"draft-{secrets.token_hex(4)}.toml")

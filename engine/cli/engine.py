@@ -8,25 +8,25 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.cli.agent import agent_id
-from engine.cli.part import add_place, address, paths_of, private_of, run_part, swarm_size
-from engine.cli.run_folder import run_folder, waiting
-from engine.cluster.founding import publish_key, swarm_of
-from engine.cluster.genesis import ACTUATOR
-from engine.codec import Malformed
-from engine.paths import RunPaths
-from engine.process import event_loop
-from engine.process.instance_lock import holder_of, take
-from engine.process.release import release_running, start_anew_if_asked
-from engine.process.terminal import ends_with_terminal
-from engine.run_folder.handing_over import hand_over
-from engine.service.start import OPERATOR, Abroad, run_engine
-from engine.settings import prepare, settings_of
-from engine.signing import Ed25519Signer, KeyFileError
-from engine.stream import runs
-from engine.stream.access import Listen, is_loopback
-from engine.stream.certificates import own_certificate
-from engine.stream.outside import listen_at
-from engine.vocabulary import AuthorId
+from engine.cli.component import add_place, address, paths_of, private_of, run_part, swarm_size
+from engine.cli.instance_config import run_folder, waiting
+from engine.config.loader import prepare, settings_of
+from engine.consensus.cluster.bootstrap import publish_key, swarm_of
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.core.codec import Malformed
+from engine.core.net.access import Listen, is_loopback
+from engine.core.net.certificates import own_certificate
+from engine.core.paths import RunPaths
+from engine.core.process import event_loop
+from engine.core.process.instance_lock import holder_of, take
+from engine.core.process.release import release_running, start_anew_if_asked
+from engine.core.process.terminal import ends_with_terminal
+from engine.core.signing import Ed25519Signer, KeyFileError
+from engine.core.types import AuthorId
+from engine.server.data_dir.ownership import hand_over
+from engine.server.start import OPERATOR, Abroad, run_engine
+from engine.stream import local_instances as runs
+from engine.stream.remote_listener import listen_at
 
 __all__ = ["add_arguments", "run"]
 

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 
-from engine.stream.afar import Afar
 from engine.stream.connection import LinkEvent, Received, Waiting
-from engine.stream.runs import Place
+from engine.stream.local_instances import Place
+from engine.stream.remote import Afar
 from engine.stream.state import ScreenState
 
 __all__ = ["read_state"]

@@ -5,13 +5,13 @@ import secrets
 import time
 
 from engine.cli import CommandError
-from engine.cli.asking import Asking
-from engine.cli.order import is_postponed, standing_of
-from engine.cluster.constitution import claimed_from_afar
-from engine.cluster.first_operator import ABOUT, FirstOperatorClaim
-from engine.codec import encode
-from engine.paths import RunPaths
-from engine.stream.afar import Afar, NotAdmitted
+from engine.cli.operator_client import Asking
+from engine.cli.submit import is_postponed, standing_of
+from engine.consensus.cluster.epoch_config import claimed_from_afar
+from engine.consensus.cluster.first_operator import ABOUT, FirstOperatorClaim
+from engine.core.codec import encode
+from engine.core.paths import RunPaths
+from engine.stream.remote import Afar, NotAdmitted
 from engine.stream.wire import Command
 
 __all__ = ["enrol_first"]

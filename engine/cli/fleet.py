@@ -7,26 +7,26 @@ from pathlib import Path
 
 import msgspec
 
-from engine.bounded_files import text_in
 from engine.cli import CommandError
-from engine.cli.asking import Asking, run_errand
+from engine.cli.component import add_which_run, run_named
 from engine.cli.edited_settings import check
-from engine.cli.order import fleet_order, have_ordered, standing_of, until_next_epoch
-from engine.cli.part import add_which_run, run_named
-from engine.cluster.fleet_changes import differences, with_places
-from engine.cluster.fleet_manifest import CallSpec, Manifest
-from engine.cluster.operator_requests import LawStanding
-from engine.codec import Malformed
-from engine.discovery.file_text import with_alias
-from engine.files import replace_file
-from engine.fleet_in_settings import read_fleet, toml
-from engine.other_names import add_other_name
-from engine.paths import RunPaths
-from engine.settings import Settings, read_settings, settings_of, with_bindings
-from engine.stream.runs import live_runs
+from engine.cli.operator_client import Asking, run_errand
+from engine.cli.submit import fleet_order, have_ordered, standing_of, until_next_epoch
+from engine.config.discovery.settings_text import with_alias
+from engine.config.loader import Settings, read_settings, settings_of, with_bindings
+from engine.config.services import read_fleet, toml
+from engine.consensus.cluster.fleet_changes import differences, with_places
+from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest
+from engine.consensus.cluster.operator_requests import LawStanding
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import text_in
+from engine.core.io.files import replace_file
+from engine.core.io.toml_files import replace_toml, toml_text
+from engine.core.paths import RunPaths
+from engine.core.types import ServiceName
+from engine.stream.local_instances import live_runs
+from engine.telemetry.ignored_services import add_other_name
 from engine.telemetry.service_names import ServiceNames
-from engine.toml_files import replace_toml, toml_text
-from engine.vocabulary import ServiceName
 
 __all__ = ["add_arguments", "run"]
 
@@ -268,7 +268,7 @@ def _with_trust(wanted: Manifest, before: Manifest) -> Manifest:
 async def _arrange(
     asking: Asking, paths: RunPaths, file: Path, wanted: Manifest, settings: Settings
 ) -> None:
-    from engine.cli.taken_up import take_up  # Needs a local instance.
+    from engine.cli.settings_reload import take_up  # Needs a local instance.
 
     before = await standing_of(asking)
     wanted = with_places(_with_trust(wanted, before.fleet), before.fleet)

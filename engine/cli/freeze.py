@@ -11,26 +11,26 @@ import asyncio
 import sys
 from pathlib import Path
 
-from engine.actuator.answer import Answer, read_answer
-from engine.actuator.freeze_socket import knock
-from engine.actuator.freeze_tcp import knock_far
 from engine.cli import CommandError
+from engine.cli.component import address
+from engine.cli.engine_selection import add_which_engine, engine_named
 from engine.cli.engine_state import read_state
 from engine.cli.freeze_confirmations import Confirmations, newest_constitution, print_confirmations
-from engine.cli.part import address
-from engine.cli.which_engine import add_which_engine, engine_named
-from engine.clock import SystemClock
-from engine.cluster.genesis import ACTUATOR
-from engine.cluster.genesis import read as read_genesis
-from engine.cluster.node_status import actuator_keys
-from engine.codec import Malformed
 from engine.consensus.clients import submission_in
-from engine.paths import RunPaths
-from engine.places.folders import places_here
-from engine.signing import Ed25519Verifier, KeyFileError
-from engine.stream.afar import Afar
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.consensus.cluster.genesis import read as read_genesis
+from engine.consensus.cluster.node_status import actuator_keys
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Verifier, KeyFileError
+from engine.remediation.actuator.freeze_socket import knock
+from engine.remediation.actuator.freeze_tcp import knock_far
+from engine.remediation.actuator.socket_reply import Answer, read_answer
+from engine.server.nodes.directories import places_here
 from engine.stream.commands import Operator
 from engine.stream.link import NotFound
+from engine.stream.remote import Afar
 from engine.stream.state import NodeRole, ScreenState
 
 LOG_WITHIN_S = 5.0
@@ -94,7 +94,7 @@ def _node_here(args: argparse.Namespace) -> list[Path] | None:
 
 def _say_on_node(folders: list[Path], args: argparse.Namespace) -> int:
     from engine.cli.freeze_nodes import freeze_from_node  # Importable only on a node.
-    from engine.places.membership import Papers
+    from engine.server.nodes.membership import Papers
 
     if args.command != "freeze":
         raise CommandError(
@@ -182,7 +182,7 @@ async def _record(paths: RunPaths, operator: Operator, signed: bytes, *, frozen:
     """Publish the command to the nodes and the agents, and print which nodes confirm it."""
     # Installed only where an instance runs. The import takes seconds on a busy machine, so it is
     # outside the timeout.
-    from engine.bus.nats import NatsBus
+    from engine.consensus.bus.nats import NatsBus
 
     async with asyncio.timeout(LOG_WITHIN_S):
         bus = await NatsBus.connect(paths.bus_credential(operator.name))

@@ -5,21 +5,21 @@ import sys
 from collections.abc import Mapping
 from contextlib import suppress
 
-from engine.cluster.genesis import Genesis
-from engine.cluster.genesis import read as read_genesis
-from engine.cluster.node_status import (
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.genesis import read as read_genesis
+from engine.consensus.cluster.node_status import (
     FREEZE_SUBJECT,
     FreezeStatus,
     actuator_keys,
     node_name,
     read_status,
 )
-from engine.codec import Malformed
-from engine.ledger.charters import read_charters
-from engine.paths import RunPaths
-from engine.ports import Bus
-from engine.signing import Ed25519Verifier
-from engine.vocabulary import AuthorId
+from engine.consensus.ledger.epoch_file import read_charters
+from engine.core.codec import Malformed
+from engine.core.interfaces import Bus
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import AuthorId
 
 __all__ = ["Confirmations", "newest_constitution", "print_confirmations"]
 

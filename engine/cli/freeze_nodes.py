@@ -9,8 +9,6 @@ from contextlib import closing
 
 import structlog
 
-from engine.actuator.actuator import MAX_AHEAD_MS
-from engine.actuator.journal import Journal
 from engine.cli import CommandError
 from engine.cli.freeze_confirmations import (
     CONFIRM_TIMEOUT_S,
@@ -19,19 +17,21 @@ from engine.cli.freeze_confirmations import (
     newest_constitution,
     print_confirmations,
 )
-from engine.clock import SystemClock
-from engine.cluster.node_status import (
+from engine.consensus.clients import submission_in
+from engine.consensus.cluster.node_status import (
     FREEZE_SUBJECT,
     FreezeStatus,
     actuator_keys,
     sign_status,
 )
-from engine.codec import Malformed, decode, digest_of
-from engine.consensus.clients import submission_in
-from engine.places.membership import Papers
-from engine.ports import Bus
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed, decode, digest_of
+from engine.core.interfaces import Bus
+from engine.core.types import Signed
+from engine.remediation.actuator.actuator import MAX_AHEAD_MS
+from engine.remediation.actuator.journal import Journal
+from engine.server.nodes.membership import Papers
 from engine.stream.commands import Operator
-from engine.vocabulary import Signed
 
 __all__ = ["NodeFreeze", "freeze_from_node"]
 
@@ -117,7 +117,7 @@ async def freeze_from_node(papers: Papers) -> int:
     if freeze.is_stored:
         print(f"frozen (node {freeze.name})", flush=True)
     # Imported after the freeze is stored: on a busy host the import takes seconds.
-    from engine.bus.nats import reach_bus
+    from engine.consensus.bus.nats import reach_bus
 
     # The connection logs each server that it tries; the result below says what matters.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))

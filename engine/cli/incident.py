@@ -14,20 +14,20 @@ from typing import TYPE_CHECKING
 import msgspec
 import platformdirs
 
-from engine.bounded_files import text_in
 from engine.cli import CommandError
+from engine.cli.engine_selection import add_connect, read_there
 from engine.cli.report import since_ms
-from engine.cli.which_engine import add_connect, read_there
-from engine.codec import Malformed
-from engine.files import replace_file
-from engine.stream import runs
-from engine.stream.past import PastIncident, Wanted
-from engine.stream.readings import ASKED_FROM
-from engine.vocabulary import FaultKind
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import text_in
+from engine.core.io.files import replace_file
+from engine.core.types import FaultKind
+from engine.stream import local_instances as runs
+from engine.stream.past_incidents import PastIncident, Wanted
+from engine.stream.remote_queries import ASKED_FROM
 
 if TYPE_CHECKING:
-    from engine.postmortem.model import Postmortem
-    from engine.postmortem.past import Past
+    from engine.incidents.postmortem.history import Past
+    from engine.incidents.postmortem.model import Postmortem
 
 __all__ = ["add_arguments", "add_place", "newest_run", "run", "terminal_width"]
 
@@ -121,7 +121,7 @@ def run(args: argparse.Namespace) -> int:
     """
     if (code := read_there(args)) is not None:
         return code
-    from engine.postmortem.past import Past, ledger_at
+    from engine.incidents.postmortem.history import Past, ledger_at
 
     ledger = args.ledger or ledger_at(args.run_dir or newest_run())
     try:
@@ -206,15 +206,15 @@ def _list(rows: Sequence[PastIncident], args: argparse.Namespace, lasting: str) 
             "\n".join(_as_table(found, lasting)) if found else f"none of {len(rows)} incidents fits"
         )
     if undated := [f"#{row.number}" for row in found if not row.times_observed]:
-        from engine.council.entry_times import RECEIPT_NOTE
+        from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
 
         which = ", ".join(undated) if len(undated) <= MAX_NAMED else f"{len(undated)} incidents"
         print(f"{which}: {RECEIPT_NOTE}", file=sys.stderr)
 
 
 def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:
-    from engine.postmortem.plain import plain
-    from engine.postmortem.wording import span_in_words
+    from engine.incidents.postmortem.escaping import plain
+    from engine.incidents.postmortem.wording import span_in_words
 
     cells: list[tuple[str, ...]] = [_COLUMNS]
     for row in rows:
@@ -229,7 +229,7 @@ def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:
 
 
 def _as_csv(rows: Sequence[PastIncident]) -> str:
-    from engine.postmortem.plain import cell
+    from engine.incidents.postmortem.escaping import cell
 
     file = io.StringIO()
     writer = csv.writer(file)
@@ -256,10 +256,10 @@ def _write(target: str, text: str) -> None:
 
 
 def _tell(past: "Past", key: str, args: argparse.Namespace) -> None:
-    from engine.postmortem.as_text import WIDTH
-    from engine.postmortem.log_examples import with_log_examples
-    from engine.postmortem.past import zone_at
-    from engine.postmortem.template import Format, write
+    from engine.incidents.postmortem.as_text import WIDTH
+    from engine.incidents.postmortem.history import zone_at
+    from engine.incidents.postmortem.log_examples import with_log_examples
+    from engine.incidents.postmortem.template import Format, write
 
     told = with_log_examples(past.postmortem(key), past.ledger)
     zone = UTC if args.utc else zone_at(told.began_ms)
@@ -294,8 +294,8 @@ def _template(path: Path | None) -> str | None:
 
 def _write_certificates(told: "Postmortem", ledger: Path, folder: Path) -> None:
     """Write each certificate to ``folder``, with the epoch configurations needed to verify it."""
-    from engine.ledger.charters import CHARTERS
-    from engine.postmortem.sections import certificate_file
+    from engine.consensus.ledger.epoch_file import CHARTERS
+    from engine.incidents.postmortem.sections import certificate_file
 
     folder.mkdir(parents=True, exist_ok=True)
     files = {

@@ -5,19 +5,19 @@ import os
 import sys
 from pathlib import Path
 
-from engine.bounded_files import text_in
 from engine.cli import CommandError
+from engine.cli.component import run_part
 from engine.cli.connect import add_where
-from engine.cli.part import run_part
 from engine.cli.pause import seconds_in
-from engine.codec import Malformed
-from engine.paths import RunPaths
-from engine.places.folders import places_here
-from engine.places.join_token_text import is_token
-from engine.places.membership import BUS_NEEDS_PERMISSION, Papers
-from engine.process.instance_lock import is_taken
-from engine.process.logging_setup import log_plain_text
-from engine.service.agent_replacement import MAIN
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import text_in
+from engine.core.paths import RunPaths
+from engine.core.process.instance_lock import is_taken
+from engine.core.process.logging_setup import log_plain_text
+from engine.server.agent_replacement import MAIN
+from engine.server.nodes.directories import places_here
+from engine.server.nodes.join_token_text import is_token
+from engine.server.nodes.membership import BUS_NEEDS_PERMISSION, Papers
 from engine.stream.invitation import MAX_LENGTH, address_of
 
 __all__ = ["add_arguments", "run"]
@@ -122,8 +122,8 @@ def run(args: argparse.Namespace) -> int:
         if not (word or args.look or args.keep or args.outside) and _only_place().has_joined:
             return _be(_only_place())
         from engine.cli import (
-            joining,
-        )  # It loads all of discovery, which a running node does not need.
+            join_steps as joining,  # It loads all of discovery, which a running node does not need.
+        )
 
         papers = joining.become_place(word, args) if word else _only_place()
         if not word and (args.look or args.outside):
@@ -135,8 +135,8 @@ def run(args: argparse.Namespace) -> int:
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
     if args.keep:
-        from engine.cli import keep_by_systemd
-        from engine.cli.questions import Questions
+        from engine.cli import install_systemd as keep_by_systemd
+        from engine.cli.prompts import Questions
 
         questions = Questions(take_defaults=args.yes or is_token(word))
         return keep_by_systemd.keep_place(papers.paths.root, questions)
@@ -183,7 +183,7 @@ def _noted(papers: Papers, args: argparse.Namespace) -> bool:
 
 
 def _be(papers: Papers) -> int:
-    from engine.places.outside_watcher import outpost_at, run_outpost
+    from engine.server.nodes.monitor_node import outpost_at, run_outpost
 
     if "JOURNAL_STREAM" not in os.environ:  # Under systemd, keep machine-readable logs.
         log_plain_text()
@@ -191,7 +191,7 @@ def _be(papers: Papers) -> int:
     if watching is not None:
         print(f"watching {watching.url} from outside; Ctrl-C ends it", flush=True)
         return run_part(run_outpost(papers.paths, watching))
-    from engine.places.process import run_place
+    from engine.server.nodes.process import run_place
 
     print(
         f"watching as {papers.known.person}, a place of {papers.paths.root.name}; Ctrl-C ends it, and the swarm "

@@ -9,22 +9,22 @@ from typing import NamedTuple
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.accepting import EngineUnreachable, certificate_of
-from engine.cli.asking import SAY_AGAIN_S
-from engine.cli.order import is_postponed
-from engine.clock import SystemClock
-from engine.cluster.constitution import claimed_from_afar
-from engine.cluster.join_tokens import NodeServices
-from engine.codec import Malformed, encode
-from engine.places.joining import NOT_AWAITED, Found, Welcome, token_refusal
-from engine.places.membership import Papers
-from engine.settings import read_settings, with_bindings
-from engine.signing import Ed25519Signer
-from engine.stream.afar import Afar, NotAdmitted
+from engine.cli.accept_invitation import EngineUnreachable, certificate_of
+from engine.cli.operator_client import SAY_AGAIN_S
+from engine.cli.submit import is_postponed
+from engine.config.loader import read_settings, with_bindings
+from engine.consensus.cluster.epoch_config import claimed_from_afar
+from engine.consensus.cluster.join_tokens import NodeServices
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed, encode
+from engine.core.signing import Ed25519Signer
+from engine.core.types import CommandId, NodeJoined
+from engine.server.nodes.join_protocol import NOT_AWAITED, Found, Welcome, token_refusal
+from engine.server.nodes.membership import Papers
 from engine.stream.invitation import Invitation
 from engine.stream.link import ANOTHER_ENGINE, NotFound
+from engine.stream.remote import Afar, NotAdmitted
 from engine.stream.wire import MAX_COMMAND_BYTES, Command
-from engine.vocabulary import CommandId, NodeJoined
 
 __all__ = ["DEFAULT_TIMEOUT_S", "Credential", "JoinClient", "what_runs"]
 

@@ -7,24 +7,24 @@ from collections.abc import Iterator
 from functools import partial
 
 from engine.cli import CommandError
-from engine.cli.adding_place import describe_mode
-from engine.cli.asking import Asking, run_errand
-from engine.cli.order import have_ordered, require_duty, standing_of, until_next_epoch
+from engine.cli.engine_selection import add_which_engine
+from engine.cli.node_add import describe_mode
+from engine.cli.operator_client import Asking, run_errand
 from engine.cli.pause import seconds_in
 from engine.cli.program import PACKAGE
+from engine.cli.remote_address import way_in
 from engine.cli.revocation import local_time
-from engine.cli.way_in import way_in
-from engine.cli.which_engine import add_which_engine
-from engine.cluster.constitution import claimed_from_afar
-from engine.cluster.operator_requests import LawStanding
-from engine.paths import RunPaths
-from engine.places.enrolment import awaited_nodes
-from engine.places.join_token_text import token_text
-from engine.signing import Ed25519Signer
-from engine.stream.afar import Afar
+from engine.cli.submit import have_ordered, require_duty, standing_of, until_next_epoch
+from engine.consensus.cluster.epoch_config import claimed_from_afar
+from engine.consensus.cluster.operator_requests import LawStanding
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Signer
+from engine.core.types import AuthorId, CommandId, Dismissed, Duty, JoinTokenCreated, Policy
+from engine.server.nodes.enrolment import awaited_nodes
+from engine.server.nodes.join_token_text import token_text
 from engine.stream.invitation import Invitation
-from engine.stream.remembered import NO_NAME, is_name
-from engine.vocabulary import AuthorId, CommandId, Dismissed, Duty, JoinTokenCreated, Policy
+from engine.stream.remote import Afar
+from engine.stream.saved_engines import NO_NAME, is_name
 
 __all__ = ["add_token_arguments", "run_token"]
 

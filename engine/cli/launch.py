@@ -13,18 +13,18 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli import engine as engine_command
-from engine.cli.ordering import order, order_fleet
-from engine.cli.run_folder import law_in, run_folder
-from engine.cluster.policy import automation_for, write_rules
-from engine.paths import RunPaths
-from engine.process.instance_lock import is_taken
-from engine.process.parent_watch import dying_with
-from engine.process.supervisor import end
-from engine.process.terminal import Terminal
-from engine.service.agent_replacement import MAIN
-from engine.settings import read_settings
-from engine.stream import runs
-from engine.vocabulary import Policy
+from engine.cli.apply_settings import order, order_fleet
+from engine.cli.instance_config import law_in, run_folder
+from engine.config.loader import read_settings
+from engine.consensus.cluster.policy import automation_for, write_rules
+from engine.core.paths import RunPaths
+from engine.core.process.instance_lock import is_taken
+from engine.core.process.parent_watch import dying_with
+from engine.core.process.supervisor import end
+from engine.core.process.terminal import Terminal
+from engine.core.types import Policy
+from engine.server.agent_replacement import MAIN
+from engine.stream import local_instances as runs
 
 __all__ = ["order_fleet", "watch"]
 

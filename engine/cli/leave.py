@@ -2,12 +2,13 @@
 
 import argparse
 
-from engine.cli import CommandError, keep_by_systemd
-from engine.codec import Malformed
-from engine.paths import RunPaths
-from engine.places.folders import places_here
-from engine.places.membership import Papers
-from engine.process.instance_lock import holder_of, is_taken
+from engine.cli import CommandError
+from engine.cli import install_systemd as keep_by_systemd
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.process.instance_lock import holder_of, is_taken
+from engine.server.nodes.directories import places_here
+from engine.server.nodes.membership import Papers
 
 __all__ = ["add_arguments", "run"]
 

@@ -6,15 +6,15 @@ from pathlib import Path
 
 import platformdirs
 
-from engine.answering.kept_answers import answers_of
-from engine.cluster import genesis
-from engine.cluster.founding import trust_folder
-from engine.codec import Malformed
-from engine.library.library import shelf_of
-from engine.library.of_run import runbooks_of
-from engine.paths import RunPaths
-from engine.postmortem.index import index_of
-from engine.stream.runs import registered
+from engine.consensus.cluster import genesis
+from engine.consensus.cluster.bootstrap import trust_folder
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.incidents.ask.tool_result_cache import answers_of
+from engine.incidents.postmortem.index import index_of
+from engine.incidents.runbooks.instance_search import runbooks_of
+from engine.incidents.runbooks.keyword_search import shelf_of
+from engine.stream.local_instances import registered
 
 __all__ = ["folders_of_all", "of_this_run"]
 

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
 from engine.cli.incident import add_place, newest_run
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from engine.mcp.settings import ForeignServer
-    from engine.stream.past import PastIncident
+    from engine.llm.mcp.settings import ForeignServer
+    from engine.stream.past_incidents import PastIncident
 
 __all__ = ["add_arguments", "run"]
 
@@ -57,7 +57,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _ledger(args: argparse.Namespace) -> Path:
-    from engine.postmortem.past import ledger_at
+    from engine.incidents.postmortem.history import ledger_at
 
     return Path(args.ledger or ledger_at(args.run_dir or newest_run()))
 
@@ -66,12 +66,12 @@ def _ledger(args: argparse.Namespace) -> Path:
 
 
 def _serve(args: argparse.Namespace) -> int:
-    from engine.assistant.looking import Looking
-    from engine.assistant.offers import read, resources, tools
     from engine.cli.program import VERSION
-    from engine.clock import SystemClock
-    from engine.mcp.messages import MAX_BYTES
-    from engine.mcp.server import Server
+    from engine.core.clock import SystemClock
+    from engine.incidents.mcp_tools.backend import Looking
+    from engine.incidents.mcp_tools.definitions import read, resources, tools
+    from engine.llm.mcp.messages import MAX_BYTES
+    from engine.llm.mcp.server import Server
 
     if sys.stdin.isatty():
         hint = "an assistant starts this command and talks to it; how to name it there: docs/assistants.md"
@@ -100,9 +100,9 @@ def _serve(args: argparse.Namespace) -> int:
 
 
 def _servers(args: argparse.Namespace) -> "Mapping[str, ForeignServer]":
-    from engine.library.of_run import root_of
-    from engine.paths import RunPaths
-    from engine.settings import read_settings, settings_of
+    from engine.config.loader import read_settings, settings_of
+    from engine.core.paths import RunPaths
+    from engine.incidents.runbooks.instance_search import root_of
 
     if args.config is not None:
         settings = read_settings(args.config)[0]
@@ -117,8 +117,8 @@ def _servers(args: argparse.Namespace) -> "Mapping[str, ForeignServer]":
 
 
 async def _ask(servers: "Mapping[str, ForeignServer]", args: argparse.Namespace) -> int:
-    from engine.clock import SystemClock
-    from engine.mcp.foreign import ask_all, case_of
+    from engine.core.clock import SystemClock
+    from engine.llm.mcp.external_tools import ask_all, case_of
 
     case = case_of(_incident(args), SystemClock().unix_ms())
     print(f"asking {', '.join(servers)} about {case.incident}", file=sys.stderr)
@@ -128,8 +128,8 @@ async def _ask(servers: "Mapping[str, ForeignServer]", args: argparse.Namespace)
 
 
 def _incident(args: argparse.Namespace) -> "PastIncident":
-    from engine.assistant.looking import chosen
-    from engine.postmortem.past import Past
+    from engine.incidents.mcp_tools.backend import chosen
+    from engine.incidents.postmortem.history import Past
 
     past = Past(_ledger(args))
     try:
@@ -139,8 +139,8 @@ def _incident(args: argparse.Namespace) -> "PastIncident":
 
 
 async def _list(servers: "Mapping[str, ForeignServer]") -> int:
-    from engine.mcp.foreign import offered_by
-    from engine.postmortem.plain import plain
+    from engine.incidents.postmortem.escaping import plain
+    from engine.llm.mcp.external_tools import offered_by
 
     code = 0
     for name, server in servers.items():

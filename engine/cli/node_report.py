@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator, Mapping
 
-from engine.account.words import span
 from engine.cli.finding import Finding, Status
-from engine.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.notify.summary.formatting import span
 from engine.stream.state import NodeRole, NodeRow, ScreenState
 
 __all__ = ["move_warnings", "node_findings", "node_table", "paging_finding"]

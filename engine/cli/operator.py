@@ -12,23 +12,23 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from engine.cli import CommandError
-from engine.cli.accepting import accept, forget
-from engine.cli.asking import Asking, run_errand
+from engine.cli.accept_invitation import accept, forget
+from engine.cli.engine_selection import add_which_engine, engine_named
 from engine.cli.extras import install_elsewhere
 from engine.cli.first_operator import enrol_first
-from engine.cli.order import have_ordered, standing_of, until_next_epoch
+from engine.cli.operator_client import Asking, run_errand
 from engine.cli.program import PACKAGE
+from engine.cli.remote_address import way_in
 from engine.cli.revocation import UNRECORDED, local_time, revoke_operator
-from engine.cli.way_in import way_in
-from engine.cli.which_engine import add_which_engine, engine_named
-from engine.cluster.constitution import claimed_from_afar
-from engine.cluster.operator_requests import LawStanding
-from engine.paths import RunPaths
-from engine.signing import Ed25519Signer
-from engine.stream.afar import Afar
+from engine.cli.submit import have_ordered, standing_of, until_next_epoch
+from engine.consensus.cluster.epoch_config import claimed_from_afar
+from engine.consensus.cluster.operator_requests import LawStanding
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Signer
+from engine.core.types import AuthorId, CommandId, Dismissed, Duty, Invited, Operation
 from engine.stream.invitation import Invitation
-from engine.stream.remembered import NO_NAME, is_name
-from engine.vocabulary import AuthorId, CommandId, Dismissed, Duty, Invited, Operation
+from engine.stream.remote import Afar
+from engine.stream.saved_engines import NO_NAME, is_name
 
 __all__ = ["add_arguments", "run"]
 

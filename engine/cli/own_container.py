@@ -7,8 +7,8 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
 from engine.cli import CommandError
-from engine.orchestrators.asking import Silent, ask
-from engine.orchestrators.docker.listed import OWN
+from engine.remediation.orchestrators.docker.inventory import OWN
+from engine.remediation.orchestrators.tool_query import Silent, ask
 
 __all__ = ["HOW", "ON_THE_MACHINE", "Seat", "own_id", "seat_here", "seat_of"]
 

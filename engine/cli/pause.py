@@ -7,12 +7,12 @@ import argparse
 from datetime import datetime
 
 from engine.cli import CommandError
-from engine.cli.asking import Asking, run_errand
-from engine.cli.order import have_ordered, standing_of
-from engine.cli.which_engine import add_which_engine, engine_named
-from engine.codec import Malformed
-from engine.time_spans import seconds_of
-from engine.vocabulary import MAX_TEXT, CommandId, Paused, Resumed, ServiceName
+from engine.cli.engine_selection import add_which_engine, engine_named
+from engine.cli.operator_client import Asking, run_errand
+from engine.cli.submit import have_ordered, standing_of
+from engine.core.codec import Malformed
+from engine.core.durations import seconds_of
+from engine.core.types import MAX_TEXT, CommandId, Paused, Resumed, ServiceName
 
 __all__ = ["add_arguments", "run"]
 

@@ -15,23 +15,23 @@ from pathlib import Path
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.asking import LOOK_EVERY_S, SAY_AGAIN_S, Asking, run_errand
-from engine.cli.order import require_duty, standing_of
-from engine.cli.questions import Questions
-from engine.cli.which_engine import add_which_engine, engine_named
-from engine.cluster.operator_requests import OrderGiven, PolicyStanding, PolicyWanted
-from engine.cluster.policy import (
+from engine.cli.engine_selection import add_which_engine, engine_named
+from engine.cli.operator_client import LOOK_EVERY_S, SAY_AGAIN_S, Asking, run_errand
+from engine.cli.prompts import Questions
+from engine.cli.submit import require_duty, standing_of
+from engine.config.loader import read_policy
+from engine.consensus.cluster.operator_requests import OrderGiven, PolicyStanding, PolicyWanted
+from engine.consensus.cluster.policy import (
     Handover,
     Rules,
     changes_in_words,
     read_rules,
 )
-from engine.codec import Malformed
-from engine.paths import RunPaths
-from engine.settings import read_policy
-from engine.stream.afar import Afar
-from engine.toml_files import tables_in
-from engine.vocabulary import Duty, Risk
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import tables_in
+from engine.core.paths import RunPaths
+from engine.core.types import Duty, Risk
+from engine.stream.remote import Afar
 
 __all__ = ["Ordering", "add_arguments", "run"]
 

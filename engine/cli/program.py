@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import TextIO
 
 from engine import VERSION
-from engine.installation import INSTALLED, NAME, PACKAGE
+from engine.core.installation import INSTALLED, NAME, PACKAGE
 
 __all__ = ["INSTALLED", "NAME", "PACKAGE", "VERSION", "Renaming", "rename_output", "unsuitable"]
 

@@ -6,13 +6,13 @@ from datetime import datetime
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cluster.fleet_manifest import read_manifest
-from engine.codec import Malformed
-from engine.paths import TAPE, RunPaths
+from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.core.codec import Malformed
+from engine.core.paths import TAPE, RunPaths
 from engine.stream.link import NotFound
-from engine.stream.runs import Place
+from engine.stream.local_instances import Place
+from engine.telemetry.buffer import reach
 from engine.telemetry.recorder import cut
-from engine.telemetry.tape import reach
 
 __all__ = ["add_arguments", "moment", "run", "seconds"]
 

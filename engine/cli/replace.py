@@ -16,17 +16,17 @@ from typing import NamedTuple
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.asking import LOOK_EVERY_S, SAY_AGAIN_S, Asking, run_errand
-from engine.cluster.agent_generations import Claimed, read_claim
-from engine.cluster.operator_requests import (
+from engine.cli.operator_client import LOOK_EVERY_S, SAY_AGAIN_S, Asking, run_errand
+from engine.consensus.cluster.agent_generations import Claimed, read_claim
+from engine.consensus.cluster.operator_requests import (
     OrderGiven,
     Standing,
     StandingWanted,
     SuccessorWanted,
 )
-from engine.paths import RunPaths
+from engine.core.paths import RunPaths
+from engine.core.types import AgentId
 from engine.stream.commands import fingerprint
-from engine.vocabulary import AgentId
 
 __all__ = ["WITHIN_S", "Replacement", "Watch", "replace_agent"]
 

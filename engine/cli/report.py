@@ -9,15 +9,15 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
-from engine.cli.part import run_named
+from engine.cli.component import run_named
+from engine.cli.engine_selection import add_which_engine, read_there
 from engine.cli.pause import seconds_in
-from engine.cli.which_engine import add_which_engine, read_there
-from engine.codec import Malformed
-from engine.paths import RunPaths
-from engine.time_spans import UNITS_S
+from engine.core.codec import Malformed
+from engine.core.durations import UNITS_S
+from engine.core.paths import RunPaths
 
 if TYPE_CHECKING:
-    from engine.projection.report import Account, Fit, Instead
+    from engine.incidents.views.report import Account, Fit, Instead
 
 __all__ = ["add_arguments", "run"]
 
@@ -87,15 +87,15 @@ def read(paths: RunPaths, start_ms: int, now_ms: int) -> Told:
         Malformed: The ledger, or a file next to it, cannot be used.
     """
     # These imports take half a second, which would slow down --help.
-    from engine.council import Council
-    from engine.council.entry_times import RECEIPT_NOTE, dated
-    from engine.ledger.lie_evidence import convicts
-    from engine.ledger.replay import Replay
-    from engine.projection.report import Accounts, instead
-    from engine.service.replay import founding_beside, read_stamped
-    from engine.service.screen_history import read_runs
-    from engine.settings import settings_of
-    from engine.signing import Ed25519Verifier
+    from engine.config.loader import settings_of
+    from engine.consensus.ledger.byzantine_evidence import convicts
+    from engine.consensus.ledger.replay import Replay
+    from engine.consensus.state_machine import Council
+    from engine.consensus.state_machine.entry_times import RECEIPT_NOTE, dated
+    from engine.core.signing import Ed25519Verifier
+    from engine.incidents.replay import founding_beside, read_stamped
+    from engine.incidents.state_history import read_runs
+    from engine.incidents.views.report import Accounts, instead
 
     genesis, entries = read_stamped(paths.engine_ledger)
     rules, manifest, doubts = founding_beside(paths.engine_ledger, genesis)
@@ -173,7 +173,7 @@ def _facts(account: "Account", other: "Instead") -> Iterator[tuple[str, str]]:
 
 
 def _fits(told: Told) -> list[tuple[str, "Fit"]]:
-    from engine.projection.report import tally
+    from engine.incidents.views.report import tally
 
     return [(f"{service} {repair}", fit) for (service, repair), fit in tally(told).items()]
 

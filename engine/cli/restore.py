@@ -9,11 +9,11 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.cli.transfer import Progress
-from engine.codec import Malformed
-from engine.paths import RunPaths
-from engine.postmortem.plain import plain
-from engine.process.instance_lock import is_taken
-from engine.run_folder.restore import Restored, restore
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.process.instance_lock import is_taken
+from engine.incidents.postmortem.escaping import plain
+from engine.server.data_dir.restore import Restored, restore
 
 __all__ = ["add_arguments", "run"]
 

@@ -2,9 +2,9 @@
 
 import argparse
 
-from engine.cli.asking import Asking, run_errand
+from engine.cli.engine_selection import add_which_engine, engine_named
+from engine.cli.operator_client import Asking, run_errand
 from engine.cli.pause import resume
-from engine.cli.which_engine import add_which_engine, engine_named
 
 __all__ = ["add_arguments", "run"]
 

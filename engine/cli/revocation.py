@@ -5,11 +5,11 @@ from datetime import datetime
 from functools import partial
 
 from engine.cli import CommandError
-from engine.cli.asking import Asking
-from engine.cli.order import have_ordered, standing_of, until_next_epoch
-from engine.cluster.operator_requests import LawStanding
-from engine.cluster.people import KeyIssuer
-from engine.vocabulary import AuthorId, Dismissed, Duty
+from engine.cli.operator_client import Asking
+from engine.cli.submit import have_ordered, standing_of, until_next_epoch
+from engine.consensus.cluster.key_holders import KeyIssuer
+from engine.consensus.cluster.operator_requests import LawStanding
+from engine.core.types import AuthorId, Dismissed, Duty
 
 __all__ = ["UNRECORDED", "local_time", "revoke_operator"]
 

@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from engine.cli import CommandError
+from engine.cli.engine_selection import read_there
 from engine.cli.incident import LEAST_WIDTH, WIDEST, add_place, newest_run, terminal_width
-from engine.cli.which_engine import read_there
-from engine.codec import Malformed
-from engine.vocabulary import FaultKind
+from engine.core.codec import Malformed
+from engine.core.types import FaultKind
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from engine.library.entry import Found, Question
-    from engine.library.of_run import RunLibrary
-    from engine.stream.past import PastIncident
+    from engine.incidents.runbooks.entry import Found, Question
+    from engine.incidents.runbooks.instance_search import RunLibrary
+    from engine.stream.past_incidents import PastIncident
 
 __all__ = ["add_arguments", "run"]
 
@@ -76,7 +76,7 @@ def run(args: argparse.Namespace) -> int:
     """
     if args.folder is None and (code := read_there(args)) is not None:
         return code
-    from engine.library.of_run import RunLibrary
+    from engine.incidents.runbooks.instance_search import RunLibrary
 
     ledger = _ledger(args)
     try:
@@ -99,7 +99,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _incidents(ledger: Path | None) -> "Sequence[PastIncident]":
-    from engine.postmortem.past import Past
+    from engine.incidents.postmortem.history import Past
 
     if ledger is None:
         return ()
@@ -112,7 +112,7 @@ def _incidents(ledger: Path | None) -> "Sequence[PastIncident]":
 
 def _ledger(args: argparse.Namespace) -> Path | None:
     """Return the ledger whose incidents are searched, or None if there is only a runbook directory."""
-    from engine.postmortem.past import ledger_at
+    from engine.incidents.postmortem.history import ledger_at
 
     if args.ledger is not None:
         return Path(args.ledger)
@@ -128,9 +128,9 @@ def _question(
     args: argparse.Namespace, incidents: "Sequence[PastIncident]"
 ) -> "tuple[Question, str]":
     """Return the search query and the key of the incident it is for. The key is "" for a typed query."""
-    from engine.library.entry import Question
-    from engine.library.library import question_for
-    from engine.library.lived import is_real
+    from engine.incidents.runbooks.entry import Question
+    from engine.incidents.runbooks.incident_entries import is_real
+    from engine.incidents.runbooks.keyword_search import question_for
 
     if args.words:
         return Question(" ".join(args.words), args.service, args.kind), ""
@@ -147,7 +147,7 @@ def _question(
 
 def _found(library: "RunLibrary", question: "Question", most: int) -> "list[Found]":
     """Return the best matches of each source, so that many incidents cannot crowd out a runbook."""
-    from engine.library.entry import Source
+    from engine.incidents.runbooks.entry import Source
 
     return [
         it
@@ -168,8 +168,8 @@ def _progress(line: str) -> None:
 def _show(
     found: "Sequence[Found]", question: "Question", library: "RunLibrary", where: str
 ) -> None:
-    from engine.library.entry import Source
-    from engine.postmortem.plain import plain
+    from engine.incidents.postmortem.escaping import plain
+    from engine.incidents.runbooks.entry import Source
 
     width = terminal_width(PIPED_WIDTH)
     width = min(max(width, LEAST_WIDTH), WIDEST)

@@ -10,11 +10,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.codec import Malformed
-from engine.stream.access import Grant, Scope
-from engine.stream.issued import Issued
+from engine.core.codec import Malformed
+from engine.core.net.access import Grant, Scope
+from engine.stream.issued_tokens import Issued
 from engine.stream.link import NotFound
-from engine.stream.runs import Place
+from engine.stream.local_instances import Place
 
 MAX_HOURS = 24 * 366
 DEFAULT_HOURS = 12.0

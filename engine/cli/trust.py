@@ -6,15 +6,15 @@ from collections.abc import Iterator
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.asking import Asking, run_errand
+from engine.cli.engine_selection import add_which_engine, engine_named
 from engine.cli.fleet import in_words
-from engine.cli.order import fleet_order, have_ordered, standing_of, until_next_epoch
-from engine.cli.which_engine import add_which_engine, engine_named
-from engine.cluster.catalogues import NEWEST
-from engine.cluster.fleet_manifest import EVERY_REPAIR, Manifest
-from engine.cluster.trust import Results, missing
-from engine.cluster.trust import in_words as result_in_words
-from engine.vocabulary import Policy
+from engine.cli.operator_client import Asking, run_errand
+from engine.cli.submit import fleet_order, have_ordered, standing_of, until_next_epoch
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR, Manifest
+from engine.consensus.cluster.trust import Results, missing
+from engine.consensus.cluster.trust import in_words as result_in_words
+from engine.core.types import Policy
 
 __all__ = ["add_arguments", "run", "trusting"]
 

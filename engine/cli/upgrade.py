@@ -11,18 +11,18 @@ from collections.abc import Set
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.asking import LOOK_EVERY_S, Asking, run_errand
+from engine.cli.component import run_named
 from engine.cli.engine_state import read_state
-from engine.cli.order import have_ordered, standing_of, until_next_epoch
-from engine.cli.part import run_named
-from engine.cluster.catalogues import NEWEST, RELEASED, ordered_catalogue
-from engine.cluster.operator_requests import ReleaseWanted
-from engine.codec import encode
-from engine.paths import RunPaths
-from engine.places.reports import ENGINE
-from engine.process.release import release_on_disk
-from engine.stream.runs import Place
-from engine.vocabulary import AuthorId, CommandId, Upgraded
+from engine.cli.operator_client import LOOK_EVERY_S, Asking, run_errand
+from engine.cli.submit import have_ordered, standing_of, until_next_epoch
+from engine.consensus.cluster.catalogues import NEWEST, RELEASED, ordered_catalogue
+from engine.consensus.cluster.operator_requests import ReleaseWanted
+from engine.core.codec import encode
+from engine.core.paths import RunPaths
+from engine.core.process.release import release_on_disk
+from engine.core.types import AuthorId, CommandId, Upgraded
+from engine.server.nodes.reports import ENGINE
+from engine.stream.local_instances import Place
 
 __all__ = ["add_arguments", "run"]
 

@@ -9,24 +9,24 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cluster.certificate import certificate_digest, objection_to, signers_of
-from engine.cluster.charter import difference_in_words
-from engine.cluster.fleet_manifest import Manifest
-from engine.cluster.founding import check_pins, trust_folder
-from engine.cluster.genesis import Genesis
-from engine.cluster.policy import Rules
-from engine.codec import Malformed
+from engine.consensus.cluster.bootstrap import check_pins, trust_folder
+from engine.consensus.cluster.certificate import certificate_digest, objection_to, signers_of
+from engine.consensus.cluster.epoch_changes import difference_in_words
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules
 from engine.consensus.commit_certificate import Seal, Unproven
 from engine.consensus.evidence import Evidence
-from engine.ledger.audit import Auditor
-from engine.ledger.charters import CHARTERS, read_beginnings, read_charters
-from engine.ledger.export import Written, export_to, written
-from engine.ledger.lie_evidence import is_proof
-from engine.ledger.reading import open_any, read_keys
-from engine.ledger.verify import Verification
-from engine.postmortem.plain import plain
-from engine.signing import Ed25519Verifier
-from engine.vocabulary import Certificate
+from engine.consensus.ledger.audit import Auditor
+from engine.consensus.ledger.byzantine_evidence import is_proof
+from engine.consensus.ledger.epoch_file import CHARTERS, read_beginnings, read_charters
+from engine.consensus.ledger.export import Written, export_to, written
+from engine.consensus.ledger.reading import open_any, read_keys
+from engine.consensus.ledger.verify import Verification
+from engine.core.codec import Malformed
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import Certificate
+from engine.incidents.postmortem.escaping import plain
 
 __all__ = ["add_arguments", "export", "run", "verify"]
 
@@ -136,8 +136,8 @@ def _read(path: Path) -> Written | Certificate | Evidence:
     if not str(path).startswith(DYNAMODB):
         return open_any(path)
     # boto3 takes half a second to import.
-    from engine.aws.clients import AWS_ERRORS, client, code_of
-    from engine.ledger.dynamodb import clusters_in, read_mirror
+    from engine.consensus.ledger.dynamodb import clusters_in, read_mirror
+    from engine.core.aws.clients import AWS_ERRORS, client, code_of
 
     table, _, cluster = str(path).removeprefix(DYNAMODB).partition("/")
     try:

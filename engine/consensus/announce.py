@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.vocabulary import AgentId, Entry
+from engine.core.types import AgentId, Entry
 
 
 class Announced(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):

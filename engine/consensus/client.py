@@ -5,16 +5,16 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from engine.clock import Clock
-from engine.cluster.genesis import Genesis
-from engine.codec import Malformed, decode, encode
-from engine.consensus.charter_proof import succeeding
+from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee, Refused
 from engine.consensus.effects import Began
+from engine.consensus.epoch_proof import succeeding
 from engine.consensus.messages import Ordered
-from engine.ports import Bus
-from engine.signing import Domain, Signer, Verifier
-from engine.vocabulary import AuthorId, Operation, Signed, Submission
+from engine.core.clock import Clock
+from engine.core.codec import Malformed, decode, encode
+from engine.core.interfaces import Bus
+from engine.core.signing import Domain, Signer, Verifier
+from engine.core.types import AuthorId, Operation, Signed, Submission
 
 FIRST_PAUSE_S = 0.25
 """A decision takes about 20 ms, so the client resends after about ten times that."""

@@ -7,8 +7,8 @@ from heapq import heappop, heappush
 
 import msgspec
 
-from engine.codec import Malformed, opener_of
-from engine.vocabulary import AuthorId, Digest, Entry, Submission
+from engine.core.codec import Malformed, opener_of
+from engine.core.types import AuthorId, Digest, Entry, Submission
 
 Key = tuple[AuthorId, int]
 """The unique ID of a submission: (author, counter)."""

@@ -4,11 +4,11 @@ from collections.abc import Iterable
 
 import msgspec
 
-from engine.cluster.genesis import Genesis
+from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee, Refused
 from engine.consensus.messages import Commit, Status
-from engine.signing import Verifier
-from engine.vocabulary import Entry
+from engine.core.signing import Verifier
+from engine.core.types import Entry
 
 
 class Unproven(ValueError):

@@ -3,15 +3,15 @@
 from collections.abc import Callable
 from functools import lru_cache
 
-from engine.cluster.genesis import Genesis
-from engine.cluster.quorum import weak_quorum_of
-from engine.codec import Malformed, encode, parts_of
 from engine.consensus.clients import Key, open_heading
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.quorum import weak_quorum_of
 from engine.consensus.digests import batch_digester
+from engine.consensus.frame_cache import Readings
 from engine.consensus.messages import AnyMessage, Message, Packet, decode_packet, open_message
-from engine.consensus.readings import Readings
-from engine.signing import Domain, Signer, Verifier
-from engine.vocabulary import AgentId, Signed
+from engine.core.codec import Malformed, encode, parts_of
+from engine.core.signing import Domain, Signer, Verifier
+from engine.core.types import AgentId, Signed
 
 _CONSENSUS, _SUBMISSION = Domain.CONSENSUS, Domain.SUBMISSION
 """Looked up once, because accessing an ``Enum`` member costs as much as decoding a vote."""

@@ -8,9 +8,9 @@ votes.
 
 from collections.abc import Callable
 
-from engine.codec import digester_of
 from engine.consensus.messages import Batch
-from engine.vocabulary import Digest, Entry
+from engine.core.codec import digester_of
+from engine.core.types import Digest, Entry
 
 _link = digester_of("chain")
 

@@ -2,10 +2,10 @@
 
 import msgspec
 
-from engine.cluster.charter import Charter
+from engine.consensus.cluster.epoch_changes import Charter
 from engine.consensus.evidence import Evidence
 from engine.consensus.messages import AnyMessage, Place, Prepared, StableCheckpoint
-from engine.vocabulary import AgentId, Entry
+from engine.core.types import AgentId, Entry
 
 
 class Value(msgspec.Struct, frozen=True, gc=False):

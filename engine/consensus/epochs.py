@@ -10,15 +10,15 @@ from typing import get_args
 
 import msgspec
 
-from engine.cluster.charter import Change, Changes, Charter, Order, Seen
-from engine.cluster.genesis import Genesis
-from engine.cluster.people import KeyIssuer
-from engine.codec import Malformed, encode
 from engine.consensus.clients import submission_in
+from engine.consensus.cluster.epoch_changes import Change, Changes, Charter, Order, Seen
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.key_holders import KeyIssuer
 from engine.consensus.committee import Committee
 from engine.consensus.digests import chain_link
 from engine.consensus.settings import Settings, settings_of
-from engine.vocabulary import Entry
+from engine.core.codec import Malformed, encode
+from engine.core.types import Entry
 
 _TAGS = tuple(encode(it.__struct_config__.tag) for it in get_args(Change))
 """Wire tags of all configuration changes. A submission that contains none need not be decoded."""

@@ -8,10 +8,9 @@ from contextlib import suppress
 
 import msgspec
 
-from engine.cluster.genesis import Genesis
-from engine.cluster.quorum import NEW_VIEW_BYTES
-from engine.codec import Malformed, encode
 from engine.consensus.clients import submission_in
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.quorum import NEW_VIEW_BYTES
 from engine.consensus.committee import Committee, Refused
 from engine.consensus.messages import (
     AnyMessage,
@@ -25,8 +24,9 @@ from engine.consensus.messages import (
 )
 from engine.consensus.settings import Settings, settings_of
 from engine.consensus.view_change import plan_of
-from engine.signing import Verifier
-from engine.vocabulary import AgentId, Convicted, Digest, Submission
+from engine.core.codec import Malformed, encode
+from engine.core.signing import Verifier
+from engine.core.types import AgentId, Convicted, Digest, Submission
 
 Contradiction = Callable[[Submission, Submission], str]
 """Application callback that checks two submissions of one author for a contradiction.

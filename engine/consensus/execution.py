@@ -7,7 +7,7 @@ from engine.consensus.messages import Ballot, Checkpoint, Ordered, Vote
 from engine.consensus.quarantine import Application
 from engine.consensus.restore import snapshot
 from engine.consensus.state import State
-from engine.vocabulary import Entry
+from engine.core.types import Entry
 
 
 class Execution:

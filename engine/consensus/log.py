@@ -6,7 +6,7 @@ import msgspec
 
 from engine.consensus.clients import Key
 from engine.consensus.messages import AnyMessage, Ballot, Batch, Prepared
-from engine.vocabulary import Entry
+from engine.core.types import Entry
 
 IsSigned = Callable[[bytes, AnyMessage], bool]
 """Function that checks whether a message's named sender signed the frame that it was decoded from."""

@@ -10,8 +10,8 @@ from typing import Annotated, ClassVar, cast, final, get_args
 
 import msgspec
 
-from engine.codec import encode, opener_of, reader_of
-from engine.vocabulary import AuthorId, Entry
+from engine.core.codec import encode, opener_of, reader_of
+from engine.core.types import AuthorId, Entry
 
 Count = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 """A view, sequence number or replica number."""
@@ -241,6 +241,6 @@ def decode_packet(frame: bytes) -> Packet:
     """Decode a packet. The message inside a ``Vote`` is left undecoded.
 
     Raises:
-        engine.codec.Malformed: The frame is not a canonically encoded packet.
+        engine.core.codec.Malformed: The frame is not a canonically encoded packet.
     """
     return Vote(frame) if frame[1:2] in SIGNED else _read_packet(frame)

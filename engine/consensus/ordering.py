@@ -20,7 +20,7 @@ from engine.consensus.messages import (
     Vote,
 )
 from engine.consensus.state import State
-from engine.vocabulary import Entry
+from engine.core.types import Entry
 
 MOST_RESENT = 12
 """Maximum number of batches or submissions that are resent at a time, oldest first."""

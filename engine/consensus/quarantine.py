@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 
 from engine.consensus.committee import Committee
 from engine.consensus.evidence import Evidence
-from engine.vocabulary import AgentId, Entry
+from engine.core.types import AgentId, Entry
 
 Application = Callable[[Entry], Collection[AgentId]]
 """Callback that applies the next entry and returns all agents that the log has quarantined so far.

@@ -7,10 +7,9 @@ same events in the same order always produce the same effects.
 from collections import deque
 from collections.abc import Collection, Sequence
 
-from engine.cluster.charter import Charter
-from engine.cluster.genesis import Genesis
-from engine.codec import Malformed
 from engine.consensus.catch_up import CatchUp
+from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee, OtherEpoch, Refused
 from engine.consensus.effects import (
     Began,
@@ -54,9 +53,10 @@ from engine.consensus.restore import restore, snapshot
 from engine.consensus.resume import Resume, begun_by, first_with
 from engine.consensus.settings import Settings
 from engine.consensus.state import State
-from engine.consensus.succession import Succession
-from engine.signing import Signer
-from engine.vocabulary import AgentId, Entry
+from engine.consensus.view_changer import Succession
+from engine.core.codec import Malformed
+from engine.core.signing import Signer
+from engine.core.types import AgentId, Entry
 
 Rarer = PrePrepare | Checkpoint | ViewChange | NewView | Status | Ordered
 """The messages other than PREPARE and COMMIT, which are handled outside the hot path."""

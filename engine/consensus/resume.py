@@ -7,7 +7,7 @@ from engine.consensus.clients import ClientTable
 from engine.consensus.committee import Committee
 from engine.consensus.effects import AnyRecord, Began
 from engine.consensus.epochs import Epochs
-from engine.vocabulary import AgentId
+from engine.core.types import AgentId
 
 
 class Resume:

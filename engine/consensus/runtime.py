@@ -16,11 +16,9 @@ from typing import NamedTuple
 
 import structlog
 
-from engine.clock import Clock
-from engine.cluster.genesis import Genesis
-from engine.codec import encode
 from engine.consensus.announce import Announced
 from engine.consensus.clients import ClientTable
+from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee
 from engine.consensus.effects import (
     Acknowledge,
@@ -49,10 +47,12 @@ from engine.consensus.resume import Resume
 from engine.consensus.serving import EntryServer
 from engine.consensus.settings import Settings, settings_of
 from engine.consensus.vote_log import VoteLog
-from engine.ports import Bus, EntryStore
-from engine.process.disk_room import Room
-from engine.signing import Signer, Verifier
-from engine.vocabulary import AgentId, Entry, TraceEvent
+from engine.core.clock import Clock
+from engine.core.codec import encode
+from engine.core.interfaces import Bus, EntryStore
+from engine.core.process.disk_space import Room
+from engine.core.signing import Signer, Verifier
+from engine.core.types import AgentId, Entry, TraceEvent
 
 BUSY_TICK_S = 0.05
 IDLE_TICK_S = 0.2

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 import structlog
 
-from engine.codec import Malformed, decode, encode
 from engine.consensus.announce import Announced, LedgerFetch
 from engine.consensus.messages import Entries
-from engine.ports import Bus, EntryStore
-from engine.vocabulary import AgentId, Entry
+from engine.core.codec import Malformed, decode, encode
+from engine.core.interfaces import Bus, EntryStore
+from engine.core.types import AgentId, Entry
 
 MOST_BYTES = 512 << 10
 """Size limit for the entries in one response, so that it fits in a frame."""

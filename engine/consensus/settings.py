@@ -2,9 +2,9 @@
 
 import msgspec
 
-from engine.cluster.constitution import period_of
-from engine.cluster.genesis import Genesis
-from engine.cluster.quorum import (
+from engine.consensus.cluster.epoch_config import period_of
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.quorum import (
     CHECKPOINT_PERIOD,
     NEW_VIEW_BYTES,
     checkpoint_period_of,

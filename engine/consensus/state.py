@@ -29,7 +29,7 @@ from engine.consensus.messages import (
 from engine.consensus.pace import Pace
 from engine.consensus.quarantine import Quarantine
 from engine.consensus.settings import Settings
-from engine.signing import Signer
+from engine.core.signing import Signer
 
 SlotVoteKind = type[PrePrepare] | type[Prepare] | type[Commit]
 

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engine.codec import encode
 from engine.consensus.effects import AnyRecord
+from engine.core.codec import encode
 
 MAGIC = b"incident-commander votes 1\n"
 HEAD = 8

@@ -12,10 +12,10 @@ from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path
 
-from engine.append_file import AppendFile
 from engine.consensus.effects import AnyRecord
 from engine.consensus.vote_frames import MAGIC, DamagedAt, framed, parsed
-from engine.files import PRIVATE, replace_file
+from engine.core.io.append_file import AppendFile
+from engine.core.io.files import PRIVATE, replace_file
 
 
 class VotesDamaged(ValueError):

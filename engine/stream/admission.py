@@ -12,14 +12,14 @@ from pathlib import Path
 from websockets.http11 import Request, Response
 from websockets.server import ServerProtocol
 
-from engine.cluster.genesis import Genesis
-from engine.codec import Malformed
-from engine.signing import Ed25519Verifier
-from engine.stream.access import Grant, Listen, Scope, check, shown_token
+from engine.consensus.cluster.genesis import Genesis
+from engine.core.codec import Malformed
+from engine.core.net.access import Grant, Listen, Scope, check, shown_token
+from engine.core.signing import Ed25519Verifier
 from engine.stream.fanout import Counters
-from engine.stream.issued import Revocations
+from engine.stream.issued_tokens import Revocations
+from engine.stream.key_auth import CountsNot, Keyed, admitted, is_signed, key_of, nobody
 from engine.stream.metrics import CONTENT_TYPE, Metric, exposition
-from engine.stream.own_keys import CountsNot, Keyed, admitted, is_signed, key_of, nobody
 from engine.stream.peer import Peer
 
 SPARE_DESCRIPTORS = 64

@@ -15,12 +15,12 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
 
-from engine.bounded_json import uncollected
-from engine.codec import Malformed
-from engine.stream.fold import growth
-from engine.stream.later import LATER, first_names, first_values, later_of, with_later
+from engine.core.codec import Malformed
+from engine.core.io.bounded_json import uncollected
+from engine.stream.extension_columns import LATER, first_names, first_values, later_of, with_later
 from engine.stream.sections import LISTS, LONG, SINGLES, TABLES, Section
 from engine.stream.state import LedgerRow, Row, ScreenState, TimelineEntry
+from engine.stream.state_delta import growth
 from engine.stream.wire import BINARY, Changes, LedgerGrowth, TimelineGrowth
 
 T = TypeVar("T", bound=Row)

@@ -5,18 +5,12 @@ from pathlib import Path
 
 import msgspec
 
-from engine.cluster.genesis import Genesis
-from engine.cluster.genesis import read as read_genesis
-from engine.codec import digest_of, encode
-from engine.ledger.charters import CHARTERS, read_charters
-from engine.signing import Domain, Ed25519Signer, Ed25519Verifier, KeyFileError, Signer
-from engine.stream import deploying, drilling
-from engine.stream.deploying import DeployOrder, DeployVerb
-from engine.stream.drilling import DrillOrder
-from engine.stream.orders import HOLDS_MS
-from engine.stream.state import IncidentRow
-from engine.stream.wire import Command
-from engine.vocabulary import (
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.genesis import read as read_genesis
+from engine.consensus.ledger.epoch_file import CHARTERS, read_charters
+from engine.core.codec import digest_of, encode
+from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier, KeyFileError, Signer
+from engine.core.types import (
     MAX_TEXT,
     Acknowledged,
     AgentId,
@@ -37,6 +31,13 @@ from engine.vocabulary import (
     Thawed,
     UndoRequested,
 )
+from engine.stream import deploy_commands as deploying
+from engine.stream import drill_commands as drilling
+from engine.stream.deploy_commands import DeployOrder, DeployVerb
+from engine.stream.direct_commands import HOLDS_MS
+from engine.stream.drill_commands import DrillOrder
+from engine.stream.state import IncidentRow
+from engine.stream.wire import Command
 
 
 class Shown(msgspec.Struct, frozen=True):

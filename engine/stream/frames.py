@@ -8,7 +8,8 @@ from typing import Any
 
 import msgspec
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
+from engine.core.types import TraceEvent
 from engine.stream.binary import (
     EMPTY,
     GAP,
@@ -21,9 +22,9 @@ from engine.stream.binary import (
     row_of,
     unpack_header,
 )
-from engine.stream.fold import OutOfOrder, apply, diff
-from engine.stream.later import first_values, later_of, with_later
+from engine.stream.extension_columns import first_values, later_of, with_later
 from engine.stream.state import LedgerRow, ScreenState, TimelineEntry
+from engine.stream.state_delta import OutOfOrder, apply, diff
 from engine.stream.wire import (
     BINARY,
     MAX_DOWNSTREAM_BYTES,
@@ -38,7 +39,6 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
-from engine.vocabulary import TraceEvent
 
 TEXT_OPCODE = 0x81
 BINARY_OPCODE = 0x82

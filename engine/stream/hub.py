@@ -14,26 +14,26 @@ from pathlib import Path
 from websockets.http11 import Request, Response
 from websockets.server import ServerProtocol
 
-from engine.cluster.genesis import Genesis
-from engine.codec import Malformed
-from engine.files import PRIVATE, replace_file
-from engine.paths import RunPaths
-from engine.stream.access import Grant, Listen, Scope
+from engine.consensus.cluster.genesis import Genesis
+from engine.core.codec import Malformed
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.net.access import Grant, Listen, Scope
+from engine.core.net.token import load_or_create_token
+from engine.core.paths import RunPaths
 from engine.stream.admission import UNAUTHORISED, Admission
 from engine.stream.client import Client
 from engine.stream.fanout import Counters, FanOut
 from engine.stream.frames import reply_message
+from engine.stream.key_auth import nobody
 from engine.stream.listening import listening, listening_outside
 from engine.stream.metrics import Metric
-from engine.stream.outside import let_others_in
-from engine.stream.own_keys import nobody
 from engine.stream.pace import Pace
 from engine.stream.peer import Peer
 from engine.stream.publication import EVENTS_RING, NOWHERE, RING, Cursor, Publication
+from engine.stream.remote_listener import let_others_in
 from engine.stream.replies import Replies
 from engine.stream.sections import COLUMNS
 from engine.stream.state import ScreenState
-from engine.stream.token import load_or_create_token
 from engine.stream.wire import (
     BINARY,
     LANES,

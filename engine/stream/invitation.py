@@ -7,10 +7,10 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from engine.codec import Malformed, decode, encode
-from engine.stream.access import is_loopback
-from engine.stream.remembered import is_name
-from engine.vocabulary import AuthorId, Digest
+from engine.core.codec import Malformed, decode, encode
+from engine.core.net.access import is_loopback
+from engine.core.types import AuthorId, Digest
+from engine.stream.saved_engines import is_name
 
 __all__ = ["Invitation", "address_of", "read_invitation"]
 

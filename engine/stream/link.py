@@ -13,10 +13,10 @@ from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import ConnectionClosed, InvalidHandshake, InvalidStatus, InvalidURI
 from websockets.typing import Subprotocol
 
-from engine.clock import Clock
-from engine.codec import Malformed
-from engine.stream.access import is_loopback
-from engine.stream.certificates import trusting
+from engine.core.clock import Clock
+from engine.core.codec import Malformed
+from engine.core.net.access import is_loopback
+from engine.core.net.certificates import trusting
 from engine.stream.connection import (
     Answered,
     Connected,
@@ -26,9 +26,9 @@ from engine.stream.connection import (
     Waiting,
     delay_s,
 )
-from engine.stream.fold import OutOfOrder, fold
 from engine.stream.frames import read_message
-from engine.stream.own_keys import KEY_COUNTS_NOT, SIGNED_ELSEWHERE
+from engine.stream.key_auth import KEY_COUNTS_NOT, SIGNED_ELSEWHERE
+from engine.stream.state_delta import OutOfOrder, fold
 from engine.stream.wire import (
     BINARY,
     DEFAULT_HZ,

@@ -7,7 +7,7 @@ import ssl
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
 
-from engine.stream.access import Listen
+from engine.core.net.access import Listen
 from engine.stream.peer import Peer
 from engine.stream.tls import server_context
 

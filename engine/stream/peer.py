@@ -18,7 +18,7 @@ from websockets.protocol import State
 from websockets.server import ServerProtocol
 from websockets.typing import Subprotocol
 
-from engine.stream.access import Grant, Scope
+from engine.core.net.access import Grant, Scope
 from engine.stream.frames import BINARY_OPCODE, TEXT_OPCODE, framed
 from engine.stream.tls import Tls
 from engine.stream.wire import BINARY, JSON, MAX_UPSTREAM_BYTES

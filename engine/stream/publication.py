@@ -12,7 +12,6 @@ from itertools import islice
 
 import msgspec
 
-from engine.stream.fold import diff
 from engine.stream.frames import (
     delta_frame,
     events_frame,
@@ -21,6 +20,7 @@ from engine.stream.frames import (
     text_frame,
 )
 from engine.stream.state import ScreenState
+from engine.stream.state_delta import diff
 from engine.stream.wire import Event, Events, EventsLost, Lane, Resume, Snapshot
 
 RING = 256

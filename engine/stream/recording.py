@@ -5,8 +5,8 @@ from pathlib import Path
 
 import msgspec
 
+from engine.core.types import TraceEvent
 from engine.stream.state import ScreenState
-from engine.vocabulary import TraceEvent
 
 
 class Frame(msgspec.Struct, frozen=True, gc=False):
@@ -35,5 +35,5 @@ Progress = Callable[[str], None]
 ReadRecording = Callable[[Path, Progress], Recording]
 """Callback that reads the recording of a ledger. ``main.py`` passes it to the UI clients.
 
-It raises ``engine.codec.Malformed`` with a one-line message that names the file, the location and the fix.
+It raises ``engine.core.codec.Malformed`` with a one-line message that names the file, the location and the fix.
 """

@@ -5,7 +5,7 @@ from enum import IntEnum
 
 import msgspec
 
-from engine.stream.later import first_names
+from engine.stream.extension_columns import first_names
 from engine.stream.state import (
     AgentRow,
     DeployRow,
@@ -70,7 +70,7 @@ LISTS: dict[Section, type[Row]] = {
 COLUMNS: dict[str, tuple[str, ...]] = {
     section.name.lower(): first_names(kind) for section, kind in (SINGLES | TABLES | LISTS).items()
 }
-"""Base column names by section, as sent in ``Hello``. ``engine.stream.later`` handles newer ones."""
+"""Base column names by section, as sent in ``Hello``. ``engine.stream.extension_columns`` handles newer ones."""
 
 LONG: dict[type[Row], frozenset[str]] = {
     kind: frozenset(

@@ -5,7 +5,7 @@ trace. Clients see nothing else. Rates and fractions can be floats, because the 
 machine does not use them.
 
 Text fields are for display and may be reworded at any time, so every fact that a program needs has
-its own column. Add new columns at the end of a row, with a default (see ``engine.stream.later``).
+its own column. Add new columns at the end of a row, with a default (see ``engine.stream.extension_columns``).
 """
 
 from enum import StrEnum
@@ -335,7 +335,7 @@ class NodeRow(Row, frozen=True):
 
 
 class ScreenState(msgspec.Struct, frozen=True):
-    """The complete state that a UI client displays. ``engine.stream.fold`` applies deltas to it."""
+    """The complete state that a UI client displays. ``engine.stream.state_delta`` applies deltas to it."""
 
     at_ms: int = 0
     swarm: SwarmRow | None = None

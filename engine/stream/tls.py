@@ -8,8 +8,8 @@ counted from its first byte, and an idle one uses only OpenSSL's own memory.
 import ssl
 from contextlib import suppress
 
-from engine.codec import Malformed
-from engine.stream.access import Listen
+from engine.core.codec import Malformed
+from engine.core.net.access import Listen
 
 READ_BYTES = 16384
 """Maximum plaintext size of one TLS record (RFC 8446, section 5.1)."""

@@ -16,8 +16,9 @@ from enum import StrEnum
 
 import msgspec
 
-from engine.bounded_json import uncollected
-from engine.codec import Malformed
+from engine.core.codec import Malformed
+from engine.core.io.bounded_json import uncollected
+from engine.core.types import TraceEvent
 from engine.stream.state import (
     AgentRow,
     DeployRow,
@@ -34,7 +35,6 @@ from engine.stream.state import (
     SwarmRow,
     TimelineEntry,
 )
-from engine.vocabulary import TraceEvent
 
 BINARY = "controlroom.v1.bin"
 """Name of the binary WebSocket subprotocol, which clients should prefer."""

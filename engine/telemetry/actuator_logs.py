@@ -1,6 +1,6 @@
 """Client and request format for logs that only the actuator has permission to read.
 
-The server is ``engine.actuator.log_socket``.
+The server is ``engine.server.log_socket``.
 """
 
 import asyncio
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from engine.paths import socket_name
+from engine.core.paths import socket_name
 from engine.telemetry.log_commands import Opened
 
 __all__ = ["LogWanted", "log_of_actuator", "read_wish"]

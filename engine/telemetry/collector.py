@@ -12,10 +12,10 @@ from pathlib import Path
 
 import aiohttp
 
-from engine.clock import Clock
-from engine.cluster.fleet_manifest import Endpoints, Manifest
+from engine.consensus.cluster.fleet_manifest import Endpoints, Manifest
+from engine.core.clock import Clock
+from engine.core.types import ServiceName
 from engine.telemetry.logs import LineSink, Tail, TemplateCounter
-from engine.telemetry.pages import links_in, service_in, status_in
 from engine.telemetry.prometheus import MAX_PAGE_BYTES, Page, TextReader
 from engine.telemetry.samples import (
     LINK_METRICS,
@@ -26,9 +26,9 @@ from engine.telemetry.samples import (
     Observation,
     StatusSeen,
 )
+from engine.telemetry.scrapes import links_in, service_in, status_in
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import ServiceName
 
 TIMEOUT_SHARE = 0.8
 """Request timeout as a share of the period, so that a round ends before the next one starts."""

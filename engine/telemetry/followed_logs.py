@@ -9,7 +9,7 @@ from engine.telemetry.adapters.container_lines import ContainerLines
 from engine.telemetry.adapters.log_lines import Format, LogReader
 from engine.telemetry.records import Batch, LogRecord
 from engine.telemetry.source_register import Source, SourceRegister
-from engine.telemetry.unread_forms import OF_LEVEL, OF_WRONG_LEVEL, UnreadForms
+from engine.telemetry.unparsed_lines import OF_LEVEL, OF_WRONG_LEVEL, UnreadForms
 from engine.telemetry.writers import Writers
 
 __all__ = ["FollowedLog", "FollowedLogs", "Lines"]

@@ -12,11 +12,11 @@ from typing import NamedTuple
 
 from engine.telemetry.bins import BIN_S, Binned
 from engine.telemetry.context import Change
-from engine.telemetry.joining import Heard
-from engine.telemetry.loudness import LOUD, of_level
 from engine.telemetry.queues import is_queue
 from engine.telemetry.records import Kind, LogRecord, Point, Span
 from engine.telemetry.samples import LogSeen
+from engine.telemetry.severity import LOUD, of_level
+from engine.telemetry.span_join import Heard
 from engine.telemetry.templates import TemplateMiner
 from engine.telemetry.traces import TraceBook
 

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.telemetry.cause_signs import RATHER, SIGNS
+from engine.telemetry.cause_patterns import RATHER, SIGNS
 
 MAX_CHARACTERS = 4_096
 """Maximum number of characters examined per line."""

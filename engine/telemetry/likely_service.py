@@ -10,9 +10,9 @@ from functools import lru_cache
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from engine.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.strangers import Stranger, Strangers
+from engine.telemetry.unknown_services import Stranger, Strangers
 
 __all__ = ["Guess", "likely_service"]
 

@@ -13,11 +13,11 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Protocol
 
-from engine.clock import Clock
-from engine.orchestrators.docker.logs import docker_logs
-from engine.orchestrators.kubernetes.logs import kubectl_logs
-from engine.orchestrators.systemd.logs import journalctl
-from engine.process.parent_watch import dying_with
+from engine.core.clock import Clock
+from engine.core.process.parent_watch import dying_with
+from engine.remediation.orchestrators.docker.logs import docker_logs
+from engine.remediation.orchestrators.kubernetes.logs import kubectl_logs
+from engine.remediation.orchestrators.systemd.logs import journalctl
 from engine.telemetry.logs import LineAssembler
 
 __all__ = [

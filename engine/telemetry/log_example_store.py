@@ -10,8 +10,8 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from engine.files import begin_anew, open_or_begin
-from engine.sqlite_files import reading
+from engine.core.io.files import begin_anew, open_or_begin
+from engine.core.io.sqlite_files import reading
 from engine.telemetry.log_examples import LogExample
 
 __all__ = ["FILE_NAME", "LogExampleStore", "read_examples"]

@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 import msgspec
 
+from engine.core.truncate import in_the_middle
 from engine.telemetry.log_redaction import redact_example
-from engine.telemetry.loudness import is_frame, names_thrown
 from engine.telemetry.records import MAX_BODY
-from engine.telemetry.shortening import in_the_middle
+from engine.telemetry.severity import is_frame, names_thrown
 
 __all__ = ["LogExample", "RecentExamples", "shortened_trace"]
 

@@ -15,11 +15,11 @@ from pathlib import Path
 
 import msgspec
 
+from engine.core.truncate import line_within, plainly
 from engine.telemetry.encodings import HEAD_BYTES, Letters, encoding_of
 from engine.telemetry.known_causes import Sign, dependency_in, sign_in
 from engine.telemetry.samples import LogSeen
 from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.shortening import line_within, plainly
 from engine.telemetry.structured import opened
 from engine.telemetry.templates import steady, typed
 

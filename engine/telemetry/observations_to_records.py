@@ -1,7 +1,7 @@
 """Conversion of the demo fleet's observations to records, for recordings. No I/O."""
 
-from engine.cluster.fleet_manifest import ServiceStatus
-from engine.life import WANTED_GONE
+from engine.consensus.cluster.fleet_manifest import ServiceStatus
+from engine.core.lifecycle import WANTED_GONE
 from engine.telemetry.records import Kind, LogRecord, Point, Span
 from engine.telemetry.samples import (
     AlertSeen,

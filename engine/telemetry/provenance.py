@@ -7,9 +7,9 @@ its relayed copies are ignored.
 
 from collections.abc import Sequence
 
+from engine.core.types import ServiceName, Signal, SignalKind
 from engine.telemetry.records import Alert, Point, Record, Span
 from engine.telemetry.samples import LevelSeen, Observation, Relayed
-from engine.vocabulary import ServiceName, Signal, SignalKind
 
 LASTS_MS = 60_000
 """How long relayed data may still affect the values that are evaluated."""

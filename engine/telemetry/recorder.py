@@ -14,12 +14,12 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from engine.cluster.fleet_manifest import FleetStatus, Manifest
-from engine.codec import Malformed
-from engine.files import whole_folder
+from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
+from engine.core.codec import Malformed
+from engine.core.io.files import whole_folder
+from engine.telemetry.buffer import Piece, is_of_rehearsal, pieces
 from engine.telemetry.recording import COLUMNS, HEADER, LOGS, METRICS, SPANS, Told
 from engine.telemetry.records import Kind, LogRecord, Point, Span
-from engine.telemetry.tape import Piece, is_of_rehearsal, pieces
 
 SOURCE = "recorded by Incident Commander from a live fleet"
 

@@ -18,12 +18,12 @@ from typing import Annotated, NamedTuple
 
 import msgspec
 
-from engine.bounded_files import in_words, text_in
-from engine.cluster.fleet_manifest import Manifest, Objective
-from engine.codec import Malformed
+from engine.consensus.cluster.fleet_manifest import Manifest, Objective
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import in_words, text_in
+from engine.core.io.text_encoding import SAMPLE_BYTES, encoding_of
 from engine.telemetry.context import Change, Limit, Page
 from engine.telemetry.records import MAX_BODY, Kind, LogRecord, Point, Span, SpanKind
-from engine.text_encoding import SAMPLE_BYTES, encoding_of
 
 HEADER = "recording.json"
 METRICS = "metrics.csv.gz"

@@ -12,12 +12,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from engine.cluster.fleet_manifest import (
+from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     ReleaseChange,
     ServiceStatus,
     Use,
 )
+from engine.core.types import Generation, ServiceName, SignalKind
 from engine.telemetry.context import Change
 from engine.telemetry.logs import UNEASY_LEVELS, sign_of
 from engine.telemetry.observations_to_records import RUN_AGE, USED_SHARE, WAITED
@@ -33,7 +34,6 @@ from engine.telemetry.samples import (
     StatusSeen,
 )
 from engine.telemetry.service_names import ServiceNames
-from engine.vocabulary import Generation, ServiceName, SignalKind
 
 MAX_LINKS = 4_096
 MAX_COUNT = float(1 << 53)

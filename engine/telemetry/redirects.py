@@ -4,7 +4,7 @@ import re
 from typing import NamedTuple
 from urllib.parse import SplitResult, urljoin, urlsplit, urlunsplit
 
-from engine.host_names import is_address
+from engine.core.net.host_names import is_address
 
 MAX_REDIRECTS = 8
 """Maximum number of redirects. Sites need up to four: HTTPS, www, a language and a login page."""

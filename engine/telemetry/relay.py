@@ -13,8 +13,8 @@ from pathlib import Path
 
 import msgspec
 
-from engine.paths import socket_name
-from engine.telemetry.adapters.sent_request import ALERTS, MAX_BODY_BYTES, SentRequest
+from engine.core.paths import socket_name
+from engine.telemetry.adapters.raw_request import ALERTS, MAX_BODY_BYTES, SentRequest
 from engine.telemetry.shedding import has_room
 
 MAX_WAITING_BYTES = 16 << 20

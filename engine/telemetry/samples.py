@@ -22,8 +22,8 @@ from enum import StrEnum
 
 import msgspec
 
-from engine.cluster.fleet_manifest import FleetStatus
-from engine.vocabulary import SignalKind
+from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.core.types import SignalKind
 
 LINK_REQUESTS = "link_requests_total"
 LINK_ERRORS = "link_errors_total"

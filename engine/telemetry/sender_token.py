@@ -3,10 +3,10 @@
 import os
 from pathlib import Path
 
-from engine.codec import Malformed
-from engine.files import PRIVATE, replace_file
-from engine.paths import RunPaths
-from engine.stream.token import TOKEN_BYTES, load_or_create_token
+from engine.core.codec import Malformed
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.net.token import TOKEN_BYTES, load_or_create_token
+from engine.core.paths import RunPaths
 
 __all__ = ["agent_token", "sender_token"]
 

@@ -9,9 +9,9 @@ import unicodedata
 from collections.abc import Iterable, Mapping
 from typing import Protocol
 
-from engine.host_names import domain_of, host_in, is_address, own_label
+from engine.core.net.host_names import domain_of, host_in, is_address, own_label
+from engine.core.types import ServiceName
 from engine.telemetry.environments import EnvironmentFilter
-from engine.vocabulary import ServiceName
 
 MAX_CACHED = 2_048
 """Maximum number of cached lookups. At the limit the cache is cleared."""

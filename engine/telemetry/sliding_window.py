@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, TypeVar, assert_never
 
 import msgspec
 
-from engine.cluster.fleet_manifest import Manifest, ServiceStatus
-from engine.life import (
+from engine.consensus.cluster.fleet_manifest import Manifest, ServiceStatus
+from engine.core.lifecycle import (
     NOT_YET,
     ON_DEMAND,
     STARTS,
@@ -28,13 +28,13 @@ from engine.life import (
     failed_request,
     heard,
 )
-from engine.senses.outlook import Outlook
+from engine.core.stats.exhaustion_forecasts import Outlook
+from engine.core.types import ServiceName
+from engine.telemetry.active_anomalies import SignDetector
+from engine.telemetry.cpu_starvation import OwnTime
 from engine.telemetry.firing_alerts import LATE_MS, FiringAlerts
 from engine.telemetry.history import History
-from engine.telemetry.kept_waiting import KeptWaiting
-from engine.telemetry.loudness import is_frame, names_thrown
 from engine.telemetry.observations_to_records import MOST_LINES, level_of, levels_of, line_of
-from engine.telemetry.own_time import OwnTime
 from engine.telemetry.probe_failures import PROBE, CheckFailures, status_reason
 from engine.telemetry.provenance import Provenance
 from engine.telemetry.records import LogRecord, Point, Span
@@ -55,9 +55,9 @@ from engine.telemetry.samples import (
 from engine.telemetry.samples import unanswered as unanswered
 from engine.telemetry.samples import unkept as unkept
 from engine.telemetry.series import LinkSeries
+from engine.telemetry.severity import is_frame, names_thrown
 from engine.telemetry.stacks import leads_on
-from engine.telemetry.standing_signs import SignDetector
-from engine.vocabulary import ServiceName
+from engine.telemetry.waiting_connections import KeptWaiting
 
 if TYPE_CHECKING:
     from collections.abc import Sized

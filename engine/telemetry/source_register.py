@@ -9,12 +9,12 @@ from collections.abc import Iterator
 
 import msgspec
 
+from engine.core.net.url_passwords import mask_url_passwords
 from engine.telemetry.records import Batch
 from engine.telemetry.redaction import redact
 from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.strangers import Strangers
-from engine.telemetry.unread_forms import AT_SENDER, UnreadForms
-from engine.url_passwords import mask_url_passwords
+from engine.telemetry.unknown_services import Strangers
+from engine.telemetry.unparsed_lines import AT_SENDER, UnreadForms
 
 MAX_WHY = 300
 MAX_SOURCES = 2_000

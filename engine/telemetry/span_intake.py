@@ -10,11 +10,11 @@ from contextlib import asynccontextmanager
 
 import msgspec
 
-from engine.clock import Clock
-from engine.files import PRIVATE, replace_file
-from engine.paths import RunPaths
-from engine.stream.access import Listen
-from engine.stream.token import load_or_create_token
+from engine.core.clock import Clock
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.net.access import Listen
+from engine.core.net.token import load_or_create_token
+from engine.core.paths import RunPaths
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.listener import open_doors
 from engine.telemetry.records import Span

@@ -8,7 +8,7 @@ import re
 from enum import Enum, auto
 from functools import lru_cache
 
-from engine.telemetry.loudness import is_frame
+from engine.telemetry.severity import is_frame
 
 __all__ = ["Part", "Stack", "leads_on", "stack_within_limit", "without_frames"]
 

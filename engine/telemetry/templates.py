@@ -11,8 +11,8 @@ import re
 from functools import lru_cache
 from typing import NamedTuple
 
-from engine.telemetry.loudness import has_form_of_failure
 from engine.telemetry.redaction import redact
+from engine.telemetry.severity import has_form_of_failure
 from engine.telemetry.structured import opened
 
 MAX_WORDS = 40
@@ -161,7 +161,7 @@ class TemplateMiner:
         return len(self._groups)
 
     def is_failure(self, number: int) -> bool:
-        """Check whether the template's lines look like failures (``engine.telemetry.loudness``)."""
+        """Check whether the template's lines look like failures (``engine.telemetry.severity``)."""
         return number > 0 and self._groups[number - 1].is_failure
 
     def _place(self, line: str) -> int:

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from typing import NamedTuple, TypeVar
 
 from engine.telemetry.bins import Binned
-from engine.telemetry.joining import Edge, Operation, SpanJoin
 from engine.telemetry.records import Span
+from engine.telemetry.span_join import Edge, Operation, SpanJoin
 
 MAX_KEYS = 20_000
 """Maximum number of distinct keys in each table."""

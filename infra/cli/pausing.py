@@ -16,21 +16,20 @@ from contextlib import contextmanager
 from botocore.exceptions import BotoCoreError, ClientError
 
 from engine.cli import CommandError
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from infra.deploy.account_lock import AccountLock
 from infra.deploy.assembly import StackOf, stacks_of, template_of
+from infra.deploy.cleanup import end_tunnels
 from infra.deploy.cloud import Cloud, CloudFailed
-from infra.deploy.conductor import who
+from infra.deploy.context import Standing
 from infra.deploy.cost import GATEWAY, parts_of
-from infra.deploy.emptying import end_tunnels
 from infra.deploy.follow import Follower
-from infra.deploy.good import Good
-from infra.deploy.ground import Standing
+from infra.deploy.formatting import progress_line
 from infra.deploy.health.tasks import describe_services, task_statuses, wanted_tasks
 from infra.deploy.journal import Progress, Shelf
+from infra.deploy.known_good import Good
 from infra.deploy.local_lock import Holder, local_lock
-from infra.deploy.plan import CostPart
-from infra.deploy.rest import (
+from infra.deploy.pause_plan import (
     Rest,
     Step,
     Workload,
@@ -39,8 +38,9 @@ from infra.deploy.rest import (
     without_gateways,
     workloads_of,
 )
+from infra.deploy.plan import CostPart
 from infra.deploy.run import UNTOUCHED
-from infra.deploy.telling import progress_line
+from infra.deploy.runner import who
 from infra.environments import Environment
 from infra.names import Names
 

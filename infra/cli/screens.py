@@ -12,16 +12,16 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from engine.cli import CommandError
-from engine.codec import Malformed
-from engine.signing import KeyFileError
-from engine.stream.remembered import Engines
+from engine.core.codec import Malformed
+from engine.core.signing import KeyFileError
+from engine.stream.saved_engines import Engines
 from infra.deploy.cloud import Cloud, CloudFailed
-from infra.deploy.ground import reach
+from infra.deploy.context import reach
 from infra.deploy.journal import Shelf
 from infra.deploy.source import REPOSITORY
 from infra.environments import Environment
 from infra.names import Names
-from infra.screens.acquaintance import NotThere, acquaint, before_founding, hear, port_of
+from infra.screens.identity import NotThere, acquaint, before_founding, hear, port_of
 from infra.screens.tunnel import (
     PLUGIN,
     Way,

@@ -16,10 +16,10 @@ from typing import Any
 import msgspec
 from botocore.exceptions import BotoCoreError, ClientError
 
-from engine.bounded_files import bytes_in
-from engine.codec import Malformed
-from engine.files import whole_folder
-from engine.printed import json_in
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import bytes_in
+from engine.core.io.command_output import json_in
+from engine.core.io.files import whole_folder
 from infra.target import AwsClient
 
 __all__ = [

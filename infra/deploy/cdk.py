@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from engine.process.parent_watch import dying_with
+from engine.core.process.parent_watch import dying_with
 from infra.deploy.source import REPOSITORY
 from infra.tools import cdk_command, node
 

@@ -17,7 +17,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from infra.deploy.plan import Change, changes_of
 from infra.deploy.progress import ResourceEvent
-from infra.deploy.stacks import StackFact, Way, way_out
+from infra.deploy.stack_status import StackFact, Way, way_out
 from infra.target import AwsClient
 
 __all__ = ["Cloud", "CloudFailed"]

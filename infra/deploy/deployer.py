@@ -14,13 +14,13 @@ from typing import NamedTuple
 
 import structlog
 
-from engine.codec import Malformed
-from engine.stream.deploying import DeployOrder, DeployVerb
+from engine.core.codec import Malformed
+from engine.stream.deploy_commands import DeployOrder, DeployVerb
 from engine.stream.state import DeployRow
 from infra.deploy.journal import Shelf, default_root
 from infra.deploy.local_lock import holder_of
-from infra.deploy.showing import refused_row, row_of
 from infra.deploy.source import REPOSITORY
+from infra.deploy.status_row import refused_row, row_of
 from infra.environments import NAMES, environment
 from infra.target import banner
 
@@ -52,7 +52,7 @@ class _Ordered(NamedTuple):
 
 
 class LocalDeployer:
-    """Implementation of ``engine.stream.deploying.Deployer`` for the local user's environments."""
+    """Implementation of ``engine.stream.deploy_commands.Deployer`` for the local user's environments."""
 
     def __init__(self, root: Path | None = None) -> None:
         self._root = root or default_root()

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from infra.deploy.cloud import Cloud, CloudFailed
 from infra.deploy.journal import Progress
 from infra.deploy.progress import ResourceEvent, StackProgress, left_s
-from infra.deploy.stacks import StackFact, moves
+from infra.deploy.stack_status import StackFact, moves
 
 __all__ = ["Follower"]
 

@@ -7,11 +7,11 @@ only a warning, because CloudFormation itself cannot predict it (aws-cdk issue 3
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from infra.deploy.by_use import prices_by_use
 from infra.deploy.cost import parts_of, standing_usd
 from infra.deploy.permissions import broadened
 from infra.deploy.plan import Change, Cost, Hazard, Level, StackPlan
-from infra.deploy.stacks import Way, way_out
+from infra.deploy.stack_status import Way, way_out
+from infra.deploy.usage_prices import prices_by_use
 from infra.environments import Owner
 
 __all__ = ["cost_of", "hazards_of", "settings_in_vain"]

@@ -14,8 +14,8 @@ from pathlib import Path
 import msgspec
 import platformdirs
 
-from engine.codec import Malformed
-from engine.files import replace_file
+from engine.core.codec import Malformed
+from engine.core.io.files import replace_file
 from infra.deploy.machine import OutOfTurn, fold
 from infra.deploy.run import AnyEvent, Run
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from engine.codec import digest_of
+from engine.core.codec import digest_of
 
 __all__ = [
     "Change",

@@ -6,9 +6,9 @@ from typing import Any
 
 from infra.deploy.assembly import StackOf, digest_of_folder, stacks_of, template_of
 from infra.deploy.cloud import Cloud
-from infra.deploy.comparing import changes_between
 from infra.deploy.hazards import cost_of, hazards_of, settings_in_vain
 from infra.deploy.plan import Change, Cost, Plan, StackPlan
+from infra.deploy.template_diff import changes_between
 from infra.environments import Environment
 from infra.target import banner
 

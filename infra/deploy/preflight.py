@@ -9,15 +9,15 @@ from typing import NamedTuple
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from engine.codec import Malformed
-from engine.scribe.settings import Models
-from engine.settings import read_settings
+from engine.config.loader import read_settings
+from engine.core.codec import Malformed
+from engine.llm.settings import Models
 from infra.deploy.cloud import Cloud, CloudFailed
 from infra.deploy.run import Finding, Verdict
 from infra.deploy.source import REPOSITORY, Source
 from infra.environments import WATCHED, Environment
+from infra.llm_access import geography_objection
 from infra.names import Names
-from infra.scribe_access import geography_objection
 from infra.stacks.account_wide import account_objection
 from infra.target import WrongTarget, confirm_target
 from infra.tools import cdk_version, node

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from infra.deploy.journal import Shelf
 from infra.deploy.run import Finding
 

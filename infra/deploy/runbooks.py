@@ -8,13 +8,13 @@ from typing import NamedTuple
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from engine.bounded_files import STATE_BYTES
-from engine.codec import Malformed
-from engine.library.encoding import decoded
-from engine.library.folder import MAX_BYTES, walk
-from engine.printed import json_in
-from engine.scribe.prompt import clean
-from engine.settings import read_settings
+from engine.config.loader import read_settings
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import STATE_BYTES
+from engine.core.io.command_output import json_in
+from engine.incidents.runbooks.directory import MAX_BYTES, walk
+from engine.incidents.runbooks.encoding import decoded
+from engine.llm.prompt import clean
 from infra.deploy.cloud import Cloud, CloudFailed
 from infra.environments import WATCHED
 from infra.names import RUNBOOKS, Names

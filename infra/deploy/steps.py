@@ -11,15 +11,15 @@ from pathlib import Path
 
 import msgspec
 
-from engine.files import whole_folder
+from engine.core.io.files import whole_folder
 from infra.deploy.assembly import StackOf, digest_of_folder, stacks_of
-from infra.deploy.carrying import carry_out, take_away
 from infra.deploy.cdk import Cdk
+from infra.deploy.cleanup import empty_buckets, end_tunnels
 from infra.deploy.cloud import Cloud
-from infra.deploy.emptying import empty_buckets, end_tunnels
 from infra.deploy.follow import Follower
-from infra.deploy.good import Good
+from infra.deploy.formatting import finding_line
 from infra.deploy.journal import Progress, RunFolder, Shelf, write_whole
+from infra.deploy.known_good import Good
 from infra.deploy.machine import (
     ApplyStacks,
     CheckHealth,
@@ -51,8 +51,8 @@ from infra.deploy.run import (
 )
 from infra.deploy.runbooks import publish_runbooks
 from infra.deploy.source import Source
-from infra.deploy.stacks import Way, way_out
-from infra.deploy.telling import finding_line
+from infra.deploy.stack_execution import carry_out, take_away
+from infra.deploy.stack_status import Way, way_out
 from infra.environments import Environment
 from infra.names import PREFIX, Names
 

@@ -1,4 +1,4 @@
-"""Reads the heartbeat that the engine writes (``engine.aws.metrics_publisher``)."""
+"""Reads the heartbeat that the engine writes (``engine.core.aws.metrics_publisher``)."""
 
 import os
 from functools import cache

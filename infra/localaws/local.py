@@ -18,10 +18,10 @@ from types import TracebackType
 
 import msgspec
 
-from engine.files import replace_file
+from engine.core.io.files import replace_file
 from infra.environments import LOCAL_ACCOUNT
-from infra.localaws.birth import LOG, Birth, LocalAwsFailed
-from infra.localaws.gate import token_of
+from infra.localaws.auth import token_of
+from infra.localaws.launch import LOG, Birth, LocalAwsFailed
 from infra.target import AwsClient
 from infra.tools import node
 

@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from engine.aws.clients import code_of
+from engine.core.aws.clients import code_of
 from infra.deploy.cloud import Cloud, CloudFailed
 from infra.names import FORWARDING, STREAM_PORT, Names
 from infra.target import AwsClient

@@ -11,9 +11,9 @@ from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_logs as logs
 from aws_cdk import aws_secretsmanager as secretsmanager
 
+from infra.stacks.context import Part, explain
 from infra.stacks.function import add_function
 from infra.stacks.monitoring import METRICS, UNHEALTHY, Monitoring
-from infra.stacks.part import Part, explain
 from infra.stacks.security import Security
 from infra.stacks.storage import Storage
 from infra.stacks.streams import Streams, retention

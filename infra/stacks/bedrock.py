@@ -4,8 +4,8 @@ from dataclasses import dataclass
 
 import aws_cdk as cdk
 
+from infra.stacks.context import Part
 from infra.stacks.knowledge import build_knowledge
-from infra.stacks.part import Part
 from infra.stacks.security import Security
 from infra.stacks.storage import Storage
 

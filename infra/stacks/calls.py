@@ -56,13 +56,13 @@ class Calls(NamedTuple):
 
 SEERS = ("agent", "engine")
 ACTUATOR = ("actuator",)
-RUNS = "engine/aws/runs.py"
+RUNS = "engine/core/aws/instances.py"
 CLOUDWATCH = "engine/telemetry/adapters/cloudwatch_source.py"
-MIRROR = "engine/ledger/dynamodb.py"
-PUBLISHER = "engine/ledger/event_publisher.py"
-METRICS = "engine/aws/metrics_publisher.py"
-KNOWLEDGE_BASE = "engine/scribe/knowledge_base.py"
-EXECUTOR = "engine/actuator/aws_executor.py"
+MIRROR = "engine/consensus/ledger/dynamodb.py"
+PUBLISHER = "engine/consensus/ledger/event_publisher.py"
+METRICS = "engine/core/aws/metrics_publisher.py"
+KNOWLEDGE_BASE = "engine/llm/knowledge_base.py"
+EXECUTOR = "engine/remediation/actuator/aws_executor.py"
 
 CALLS = (
     Calls(

@@ -19,11 +19,11 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_logs as logs
 from aws_cdk import aws_servicediscovery as discovery
 
-from engine.scribe.settings import GUARDRAIL, KNOWLEDGE_BASE
+from engine.llm.settings import GUARDRAIL, KNOWLEDGE_BASE
 from infra.names import SCRIBE, STREAM_PORT
+from infra.stacks.context import Part, explain
 from infra.stacks.guardrail import build_guardrail, build_version
 from infra.stacks.networking import BUS_CLIENT_PORT, BUS_ROUTE_PORT, DOOR_PORT, Networking
-from infra.stacks.part import Part, explain
 from infra.stacks.replica_files import OWN_FOLDER, RUN_FOLDER, ReplicaFiles, build_files
 from infra.stacks.security import Security
 from infra.stacks.streams import retention
@@ -261,7 +261,7 @@ def _settings(ground: _Ground) -> Mapping[str, str]:
     return {
         "IC_BUS": ",".join(servers),
         "AWS_DEFAULT_REGION": ground.part.environment.region,
-        # The engine's heartbeat destination and build (engine/aws/metrics_publisher.py).
+        # The engine's heartbeat destination and build (engine/core/aws/metrics_publisher.py).
         "IC_ENVIRONMENT": ground.part.environment.name,
         "IC_STATE_TABLE": ground.part.names.state_table,
         "IC_BUILD": ground.part.build,

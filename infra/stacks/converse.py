@@ -6,8 +6,8 @@ settings require one (``infra.stacks.compute``). The stack costs nothing while i
 
 import aws_cdk as cdk
 
+from infra.stacks.context import Part
 from infra.stacks.guardrail import build_guardrail, build_version
-from infra.stacks.part import Part
 from infra.stacks.security import Security
 
 __all__ = ["build_converse"]

@@ -11,7 +11,7 @@ from aws_cdk import aws_kms as kms
 
 from infra.environments import Removal
 from infra.stacks.account_wide import GITHUB
-from infra.stacks.part import Part, explain
+from infra.stacks.context import Part, explain
 
 __all__ = ["build_deploy_role", "subjects"]
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 import aws_cdk as cdk
 from aws_cdk import aws_ssm as ssm
 
+from infra.stacks.context import Part
 from infra.stacks.monitoring import Monitoring
-from infra.stacks.part import Part
 
 __all__ = ["DOCUMENTS", "Document", "build_documents"]
 

@@ -8,7 +8,7 @@ from aws_cdk import aws_kms as kms
 from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_logs as logs
 
-from infra.stacks.part import Part, explain
+from infra.stacks.context import Part, explain
 from infra.stacks.streams import retention
 
 __all__ = ["add_function"]

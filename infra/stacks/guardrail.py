@@ -6,7 +6,7 @@ import json
 import aws_cdk as cdk
 from aws_cdk import aws_bedrock as bedrock
 
-from infra.stacks.part import Part
+from infra.stacks.context import Part
 from infra.stacks.security import Security
 
 __all__ = ["build_guardrail", "build_version"]

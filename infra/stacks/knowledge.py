@@ -11,7 +11,7 @@ from aws_cdk import aws_ssm as ssm
 
 from infra.models import EMBEDDING_DIMENSIONS
 from infra.names import RUNBOOKS
-from infra.stacks.part import Part, bedrock_of_this_account, explain
+from infra.stacks.context import Part, bedrock_of_this_account, explain
 from infra.stacks.search import (
     INDEX,
     METADATA_FIELD,

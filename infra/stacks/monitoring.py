@@ -12,9 +12,9 @@ from aws_cdk import aws_budgets as budgets
 from aws_cdk import aws_cloudwatch as cloudwatch
 from aws_cdk import aws_cloudwatch_actions as actions
 
-from engine.aws.metrics_publisher import HEARTBEAT, NAMESPACE, QUORUM_MISSING
+from engine.core.aws.metrics_publisher import HEARTBEAT, NAMESPACE, QUORUM_MISSING
 from infra.names import Names
-from infra.stacks.part import Part
+from infra.stacks.context import Part
 from infra.stacks.streams import Streams
 
 __all__ = ["METRICS", "UNHEALTHY", "Monitoring", "build_monitoring"]

@@ -7,7 +7,7 @@ from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_logs as logs
 
-from infra.stacks.part import Part, explain
+from infra.stacks.context import Part, explain
 from infra.stacks.security import Security
 from infra.stacks.streams import retention
 
@@ -23,7 +23,7 @@ __all__ = [
 BUS_CLIENT_PORT = 4222
 BUS_ROUTE_PORT = 6222
 DOOR_PORT = 4230
-"""The port on which the actuator receives freeze commands (``engine.actuator.freeze_tcp``)."""
+"""The port on which the actuator receives freeze commands (``engine.remediation.actuator.freeze_tcp``)."""
 FILES_PORT = 2049
 """The NFS port, which is used to mount EFS."""
 

@@ -14,8 +14,8 @@ from aws_cdk import aws_ecs as ecs
 from aws_cdk import aws_efs as efs
 from aws_cdk import aws_iam as iam
 
+from infra.stacks.context import Part
 from infra.stacks.networking import Networking
-from infra.stacks.part import Part
 from infra.stacks.security import Security
 
 __all__ = ["OWN_FOLDER", "RUN_FOLDER", "ReplicaFiles", "build_files"]

@@ -14,8 +14,8 @@ from aws_cdk import aws_kms as kms
 
 from infra.names import Names
 from infra.stacks.calls import CALLS, LENT
-from infra.stacks.part import Part, explain
-from infra.stacks.touched import MANAGED_TAG, touched
+from infra.stacks.context import Part, explain
+from infra.stacks.resource_scopes import MANAGED_TAG, touched
 
 __all__ = ["MANAGED_TAG", "ROLES", "RoleOf", "build_roles"]
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from engine.vocabulary import Role
+from engine.core.types import Role
 
 
 @dataclass(frozen=True)

@@ -8,7 +8,7 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_opensearchserverless as opensearch
 
 from infra.models import EMBEDDING_DIMENSIONS
-from infra.stacks.part import Part
+from infra.stacks.context import Part
 from infra.stacks.security import Security
 
 __all__ = ["INDEX", "METADATA_FIELD", "TEXT_FIELD", "VECTOR_FIELD", "Search", "build_search"]

@@ -6,8 +6,8 @@ import aws_cdk as cdk
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
+from infra.stacks.context import Part
 from infra.stacks.deploy_role import build_deploy_role
-from infra.stacks.part import Part
 from infra.stacks.roles import build_roles
 
 __all__ = ["Security", "build_security"]

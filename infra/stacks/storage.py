@@ -6,7 +6,7 @@ import aws_cdk as cdk
 from aws_cdk import aws_dynamodb as dynamodb
 from aws_cdk import aws_s3 as s3
 
-from infra.stacks.part import Part, explain
+from infra.stacks.context import Part, explain
 from infra.stacks.security import Security
 
 __all__ = ["Storage", "build_storage"]
@@ -14,7 +14,7 @@ __all__ = ["Storage", "build_storage"]
 LEDGER_HASH_KEY = "pk"
 """The partition key, which holds the cluster ID.
 
-Each bootstrap starts a new chain (``engine.ledger.mirroring``).
+Each bootstrap starts a new chain (``engine.consensus.ledger.mirroring``).
 """
 LEDGER_SORT_KEY = "sk"
 """The sort key, which holds the head marker or an entry's number. Entries are never overwritten."""

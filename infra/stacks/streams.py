@@ -12,7 +12,7 @@ from aws_cdk import aws_sns as sns
 from aws_cdk import aws_sns_subscriptions as subscriptions
 from aws_cdk import aws_sqs as sqs
 
-from infra.stacks.part import Part, explain
+from infra.stacks.context import Part, explain
 from infra.stacks.security import Security
 
 __all__ = ["Streams", "build_streams"]

@@ -14,11 +14,11 @@ from aws_cdk import aws_ecs as ecs
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
-from engine.aws.metrics_publisher import HEARTBEAT_KEY
+from engine.core.aws.metrics_publisher import HEARTBEAT_KEY
 from infra.names import FORWARDING, STREAM_PORT, Names
 from infra.stacks.compute import image_of
+from infra.stacks.context import Part, explain
 from infra.stacks.networking import Networking
-from infra.stacks.part import Part, explain
 from infra.stacks.security import Security
 
 __all__ = ["LIVES_S", "LOCAL_IMAGE", "build_tunnel"]

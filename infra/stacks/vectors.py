@@ -4,7 +4,7 @@ import aws_cdk as cdk
 from aws_cdk import aws_s3vectors as s3vectors
 
 from infra.models import EMBEDDING_DIMENSIONS
-from infra.stacks.part import Part
+from infra.stacks.context import Part
 
 __all__ = ["OF_VECTORS", "build_vectors", "vectors_arn"]
 

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from lab.aws_emulator.seam import Answer, Request, intercept, json_answer
+from lab.aws_emulator.ministack_hooks import Answer, Request, intercept, json_answer
 
 __all__ = ["BadParameters", "Content", "Documents", "install", "read_content", "script_of"]
 

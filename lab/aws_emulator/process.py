@@ -1,7 +1,7 @@
 """Entry point of the emulator: ``python -m lab.aws_emulator.process FOLDER PORT NAME [keep]``.
 
 The emulator listens only on loopback, writes only below FOLDER, and requires the token stored there
-(``infra.localaws.gate``). ministack reads its settings at import time, so they are set first.
+(``infra.localaws.auth``). ministack reads its settings at import time, so they are set first.
 """
 
 import os
@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 from infra.environments import LOCAL_ACCOUNT
-from infra.localaws.gate import token_of
+from infra.localaws.auth import token_of
 
 __all__ = ["main", "settings"]
 
@@ -60,7 +60,8 @@ def main(folder: Path, port: int, name: str) -> None:
 
     from ministack import app
 
-    from lab.aws_emulator import documents, provisioners, seam, volumes
+    from lab.aws_emulator import documents, provisioners, volumes
+    from lab.aws_emulator import ministack_hooks as seam
     from lab.aws_emulator.addresses import Addresses
     from lab.aws_emulator.docker import install_docker
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from lab.aws_emulator.seam import add_binds, in_process_client
+from lab.aws_emulator.ministack_hooks import add_binds, in_process_client
 
 __all__ = ["folder_of", "install", "path_of_access_point"]
 

@@ -17,16 +17,16 @@ from aiohttp import ClientError, ClientSession, ClientTimeout
 
 from chaos.drill.environment import BrokenWorld
 from chaos.drill.observation import Screen
-from engine.discovery.file_text import free_ports
-from engine.discovery.processes import taken_ports
-from engine.paths import RunPaths
-from engine.process.supervisor import end
-from engine.service.agent_replacement import MAIN
-from engine.telemetry.adapters.sent_request import ALERTS, SentRequest
+from engine.config.discovery.processes import taken_ports
+from engine.config.discovery.settings_text import free_ports
+from engine.core.paths import RunPaths
+from engine.core.process.supervisor import end
+from engine.server.agent_replacement import MAIN
+from engine.telemetry.adapters.raw_request import ALERTS, SentRequest
+from lab.bench.bench_session import Say, Sitting
 from lab.bench.figure import Figure
 from lab.bench.idle_cost import cpu_seconds, pss_mb
 from lab.bench.sent_telemetry import NAMES, lines, series, spans
-from lab.bench.sitting import Say, Sitting
 
 __all__ = ["bench"]
 

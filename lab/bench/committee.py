@@ -1,10 +1,10 @@
 """A benchmark committee with real keys that counts every signature."""
 
-from engine.cluster.catalogues import NEWEST
-from engine.cluster.genesis import Genesis, Member
-from engine.codec import NO_DIGEST, encode
-from engine.signing import Domain, Ed25519Signer
-from engine.vocabulary import (
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.consensus.cluster.genesis import Genesis, Member
+from engine.core.codec import NO_DIGEST, encode
+from engine.core.signing import Domain, Ed25519Signer
+from engine.core.types import (
     AgentId,
     AuthorId,
     CommandId,
@@ -14,7 +14,7 @@ from engine.vocabulary import (
     Signed,
     Submission,
 )
-from lab.bench.counting import CountingSigner, Tally
+from lab.bench.signature_counting import CountingSigner, Tally
 
 OPERATOR = AuthorId("operator")
 

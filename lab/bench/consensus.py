@@ -18,11 +18,11 @@ from statistics import median
 from typing import NamedTuple
 
 from engine.consensus.settings import settings_for
-from engine.process.logging_setup import logging_to
+from engine.core.process.logging_setup import logging_to
+from lab.bench.bench_session import Say, Sitting
 from lab.bench.figure import Figure
 from lab.bench.in_process import Cost, Ring, Shape
 from lab.bench.over_nats import BusCost, opened
-from lab.bench.sitting import Say, Sitting
 
 ROUNDS = 3
 SIZES = (4, 5, 7, 13)

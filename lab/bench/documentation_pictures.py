@@ -15,16 +15,16 @@ import numpy as np
 from msgspec.structs import replace
 from PIL import Image
 
-from controlroom.window.qt.picture import Photographer
+from controlroom.window.qt.offscreen_window import Photographer
 from controlroom.window.scene.offscreen import Picture
 from controlroom.window.scene.palette import KIND_NAMES
 from controlroom.window.session import Session
-from engine.cluster.quorum import MOST_AGENTS
+from engine.consensus.cluster.quorum import MOST_AGENTS
 from engine.consensus.settings import settings_for
-from engine.service.replay import read_recording
+from engine.core.types import AgentId, AuthorId, Role, TraceEvent
+from engine.incidents.replay import read_recording
 from engine.stream.recording import Frame, Recording
 from engine.stream.state import AgentRow, Health, ScreenState
-from engine.vocabulary import AgentId, AuthorId, Role, TraceEvent
 from lab.simulator.cluster import Cluster
 from lab.simulator.trace import Tracer
 

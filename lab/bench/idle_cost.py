@@ -12,10 +12,10 @@ from chaos.drill import environment
 from chaos.drill.environment import World
 from chaos.drill.observation import Screen
 from chaos.drill.run import READY_S
-from engine.cluster.policy import DRILL_RULES
-from engine.process.supervisor import read_states
+from engine.consensus.cluster.policy import DRILL_RULES
+from engine.core.process.supervisor import read_states
+from lab.bench.bench_session import Say, Sitting
 from lab.bench.figure import Figure
-from lab.bench.sitting import Say, Sitting
 
 START_AIM_S = 15.0
 CPU_AIM_PERCENT = 50.0

@@ -10,16 +10,16 @@ from time import process_time
 
 import msgspec
 
-from engine.codec import encode
 from engine.consensus.committee import Committee
 from engine.consensus.effects import Broadcast, Event, Execute, Receive, Send, Submit
 from engine.consensus.messages import Relay
 from engine.consensus.replica import Replica
 from engine.consensus.resume import Resume
 from engine.consensus.settings import settings_of
-from engine.vocabulary import AgentId, Operation
+from engine.core.codec import encode
+from engine.core.types import AgentId, Operation
 from lab.bench.committee import Bench
-from lab.bench.counting import CountingVerifier, Tally
+from lab.bench.signature_counting import CountingVerifier, Tally
 
 TOLD = (Broadcast, Execute, Send)
 """The effects that the benchmark handles. Those for disk, clients and UI are ignored."""

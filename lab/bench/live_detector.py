@@ -6,7 +6,7 @@ import time
 import tracemalloc
 from typing import NamedTuple
 
-from engine.detection.live_detector import LiveDetector
+from engine.analysis.detection.live_detector import LiveDetector
 from engine.telemetry.records import Kind, LogRecord, Point, Span
 
 SERVICES, SECONDS = 200, 60

@@ -13,13 +13,13 @@ from msgspec.structs import replace
 from controlroom.console.draw.fleets import fleets_lines
 from controlroom.shared.fleet_poller import Fleet, FleetPoller
 from controlroom.shared.fleets import Standing
-from engine.paths import RunPaths
+from engine.core.paths import RunPaths
 from engine.stream.hub import open_hub
-from engine.stream.runs import Place
+from engine.stream.local_instances import Place
 from engine.stream.state import Health, ScreenState, ServiceRow, SwarmRow
 from engine.stream.wire import Command, Reply
+from lab.bench.bench_session import Say, Sitting
 from lab.bench.figure import Figure
-from lab.bench.sitting import Say, Sitting
 
 __all__ = ["bench"]
 

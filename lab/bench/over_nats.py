@@ -15,16 +15,16 @@ from time import perf_counter, process_time
 
 import msgspec
 
-from engine.bus import server
-from engine.bus.nats import NatsBus
-from engine.clock import SystemClock
+from engine.consensus.bus import server
+from engine.consensus.bus.nats import NatsBus
 from engine.consensus.client import Submitter
+from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.runtime import ReplicaRuntime
 from engine.consensus.settings import settings_of
-from engine.ledger.sqlite import SqliteLedger
-from engine.paths import RunPaths
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
 from lab.bench.committee import OPERATOR, Bench
-from lab.bench.counting import CountingVerifier, Tally
+from lab.bench.signature_counting import CountingVerifier, Tally
 
 N = 5
 ECHO = b"echo"

@@ -1,10 +1,10 @@
 """A baseline responder that models an orchestrator's built-in self-healing. No I/O."""
 
 from chaos.fleet.rulebook import ILL_ANSWERS, back_of
-from engine.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import Repair, RestartService, ServiceName
 from engine.telemetry.samples import HealthAnswer
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Repair, RestartService, ServiceName
 
 
 class Platform:

@@ -15,22 +15,22 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from engine.answering.briefing import order_of
-from engine.answering.library import Library
-from engine.answering.plain_answer import Known
-from engine.answering.standing_out import Oddity
-from engine.codec import encode
-from engine.postmortem.model import Postmortem, Proof, Reason
-from engine.postmortem.wording import reason_in_words
-from engine.scribe.checks import read
-from engine.scribe.order import Order, Quote, Task
-from engine.scribe.prompt import brief
-from engine.scribe.writer import marks_of
-from engine.vocabulary import Evidence, Generation, RollBack, ServiceName, Signal, SignalKind
+from engine.core.codec import encode
+from engine.core.types import Evidence, Generation, RollBack, ServiceName, Signal, SignalKind
+from engine.incidents.ask.briefing import order_of
+from engine.incidents.ask.builtin_answer import Known
+from engine.incidents.ask.lookup import Library
+from engine.incidents.ask.outliers import Oddity
+from engine.incidents.postmortem.model import Postmortem, Proof, Reason
+from engine.incidents.postmortem.wording import reason_in_words
+from engine.llm.prompt import brief
+from engine.llm.request import Order, Quote, Task
+from engine.llm.router import marks_of
+from engine.llm.validation import read
+from lab.bench.bench_session import Say
 from lab.bench.figure import Figure
 from lab.bench.poison_texts import Poison, poisons
 from lab.bench.poisoned_shop import PoisonedShop
-from lab.bench.sitting import Say
 
 TEXTS = 200
 INCIDENT = Path(__file__).resolve().parents[2] / "assets/incidents/kill-payments/ledger.sqlite"

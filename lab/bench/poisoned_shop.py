@@ -8,14 +8,14 @@ import json
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
+from engine.core.types import Certified, Operation, Proposed, Repair, ServiceName
 from engine.telemetry.logs import Tail, TemplateCounter
-from engine.telemetry.pages import links_in
 from engine.telemetry.prometheus import TextReader
 from engine.telemetry.samples import LINK_METRICS, AlertSeen, LogSeen, Observation
+from engine.telemetry.scrapes import links_in
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Certified, Operation, Proposed, Repair, ServiceName
-from lab.bench.counted_shop import SHOP, ShopStream
 from lab.bench.poison_texts import Poison
+from lab.bench.simulated_shop import SHOP, ShopStream
 from lab.bench.virtual_swarm import AGENTS, VirtualSwarm
 from lab.bench.virtual_swarm import Memory as Memory
 

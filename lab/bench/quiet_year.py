@@ -7,19 +7,19 @@ sign snapshots when they are due, as in production.
 from collections.abc import Sequence
 from pathlib import Path
 
-from engine.cluster.action_catalogue import catalogue_digest
-from engine.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
-from engine.cluster.genesis import PROBE, Genesis, Member
-from engine.cluster.policy import DRILL_RULES
-from engine.codec import encode
+from engine.consensus.cluster.action_catalogue import catalogue_digest
+from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
+from engine.consensus.cluster.genesis import PROBE, Genesis, Member
+from engine.consensus.cluster.policy import DRILL_RULES
 from engine.consensus.digests import batch_digest
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.ledger.snapshot_keeper import PERIOD, SnapshotKeeper
+from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.messages import Commit
-from engine.council import Council
-from engine.ledger.replay import Replay
-from engine.ledger.snapshot_keeper import PERIOD, SnapshotKeeper
-from engine.ledger.sqlite import SqliteLedger
-from engine.signing import Domain, Ed25519Signer, Ed25519Verifier
-from engine.vocabulary import (
+from engine.consensus.state_machine import Council
+from engine.core.codec import encode
+from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
+from engine.core.types import (
     AgentId,
     Anomaly,
     AuthorId,

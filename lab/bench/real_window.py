@@ -12,11 +12,11 @@ import msgspec
 import numpy as np
 
 from chaos.drill.environment import PROJECT
-from engine.process.parent_watch import dying_with
+from engine.core.process.parent_watch import dying_with
+from lab.bench.bench_session import Sitting
 from lab.bench.documentation_pictures import INCIDENTS
 from lab.bench.figure import Figure
-from lab.bench.measured import Tell, lower, measured
-from lab.bench.sitting import Sitting
+from lab.bench.subprocess_measurement import Tell, lower, measured
 from lab.bench.virtual_screen import NoScreen, start_screen
 from lab.bench.window_frames import Behaviour
 

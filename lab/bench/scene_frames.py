@@ -12,10 +12,10 @@ import msgspec
 import numpy as np
 from PySide6.QtGui import QImage, QPainter
 
-from controlroom.window.chores import Chores
-from controlroom.window.qt.picture import Photographer
-from controlroom.window.scene.council import HEIGHT as HIGH
-from controlroom.window.scene.council import ONE_BY_ONE
+from controlroom.window.frame_tasks import Chores
+from controlroom.window.qt.offscreen_window import Photographer
+from controlroom.window.scene.agent_ring import HEIGHT as HIGH
+from controlroom.window.scene.agent_ring import ONE_BY_ONE
 from controlroom.window.session import Session
 from lab.bench.scene_load import FROM_S, TO_S, load
 

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from engine.service.replay import read_recording
+from engine.core.types import AgentId, AuthorId, Role, TraceEvent
+from engine.incidents.replay import read_recording
 from engine.stream.recording import Frame, Recording
 from engine.stream.state import ScreenState
-from engine.vocabulary import AgentId, AuthorId, Role, TraceEvent
 from lab.bench.documentation_pictures import INCIDENTS, over_quiet_fleet
 
 NS = 1_000_000_000

@@ -16,12 +16,12 @@ from opentelemetry.proto.metrics.v1.metrics_pb2 import AGGREGATION_TEMPORALITY_C
 
 from engine.agents import detection
 from engine.agents.detecting_window import window_of
-from engine.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
-from engine.ingest import Ingest, Sinks
-from engine.telemetry.adapters.sent_request import SentRequest, read
+from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.core.types import ServiceName
+from engine.telemetry.adapters.raw_request import SentRequest, read
+from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import ServiceName
 
 if TYPE_CHECKING:
     from engine.telemetry.records import Record

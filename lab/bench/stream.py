@@ -14,9 +14,9 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from engine.stream.certificates import make_certificate
+from engine.core.net.certificates import make_certificate
+from lab.bench.bench_session import Sitting
 from lab.bench.figure import Figure
-from lab.bench.sitting import Sitting
 from lab.bench.stream_load import Load, Measured
 from lab.bench.stream_run import attacked, loading, measured, run, serving, standing
 from lab.bench.stream_sizes import batched_and_json, fifth_of_fifty, fifth_of_fifty_deflated

@@ -16,8 +16,8 @@ from pathlib import Path
 from aiohttp import web
 from websockets.asyncio.server import ServerConnection, broadcast, serve
 
-from engine.process import event_loop
-from engine.stream.access import Listen
+from engine.core.net.access import Listen
+from engine.core.process import event_loop
 from engine.stream.binary import HEADER, Kind, pack_header
 from engine.stream.frames import BINARY_OPCODE, framed
 from engine.stream.hub import Hub

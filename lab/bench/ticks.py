@@ -11,8 +11,8 @@ from engine.stream.frames import delta_frame, read_message
 from engine.stream.state import ScreenState
 from engine.stream.wire import BINARY, Snapshot
 from lab.bench.figure import Figure
-from lab.bench.measured import Tell, lower
 from lab.bench.scene_load import load
+from lab.bench.subprocess_measurement import Tell, lower
 
 __all__ = ["decoding"]
 

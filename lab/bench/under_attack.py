@@ -9,9 +9,9 @@ from statistics import median
 
 from chaos.drill.byzantine_agent import FLOOD, PROVABLE
 from engine.consensus.settings import DEFAULTS
-from lab.bench.attacked import Attacked
+from lab.bench.bench_session import Say, Sitting
+from lab.bench.byzantine_committee import Attacked
 from lab.bench.figure import Figure
-from lab.bench.sitting import Say, Sitting
 
 KINDS = ("message_tampering", "invalid_signatures", "conflicting_votes", "flood")
 AIM = 0.5

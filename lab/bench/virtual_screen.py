@@ -5,7 +5,7 @@ import select
 import shutil
 import subprocess
 
-from engine.process.parent_watch import dying_with
+from engine.core.process.parent_watch import dying_with
 
 __all__ = ["MENDS", "NoScreen", "start_screen"]
 

@@ -6,17 +6,16 @@ which takes tens of milliseconds in production.
 
 from collections.abc import Callable, Iterator, Mapping
 
-from engine.agents.mind import Mind, Now
-from engine.cluster.action_catalogue import catalogue_digest
-from engine.cluster.certificate import certificate_digest
-from engine.cluster.fleet_manifest import Manifest
-from engine.cluster.genesis import ACTUATOR, Genesis, Member
-from engine.cluster.policy import DRILL_RULES
-from engine.codec import encode
-from engine.council import Council, IncidentStatus
-from engine.signing import Domain, Ed25519Signer, Ed25519Verifier
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.agents.planner import Mind, Now
+from engine.consensus.cluster.action_catalogue import catalogue_digest
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.genesis import ACTUATOR, Genesis, Member
+from engine.consensus.cluster.policy import DRILL_RULES
+from engine.consensus.state_machine import Council, IncidentStatus
+from engine.core.codec import encode
+from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
+from engine.core.types import (
     Acted,
     AgentId,
     Assessed,
@@ -31,6 +30,7 @@ from engine.vocabulary import (
     Submission,
     Undone,
 )
+from engine.telemetry.sliding_window import SlidingWindow
 
 AGENTS: Mapping[AgentId, Role] = {AgentId(AuthorId(f"{role}-1")): role for role in Role}
 MOST_ROUNDS = 24

@@ -9,13 +9,13 @@ been measured.
 import msgspec
 import numpy as np
 
-from engine.service.replay import read_recording
+from engine.incidents.replay import read_recording
+from lab.bench.bench_session import Sitting
 from lab.bench.documentation_pictures import INCIDENTS
 from lab.bench.figure import Figure
-from lab.bench.measured import Tell, lower, measured
 from lab.bench.real_window import real_window
 from lab.bench.scene_frames import Cost
-from lab.bench.sitting import Sitting
+from lab.bench.subprocess_measurement import Tell, lower, measured
 from lab.bench.ticks import decoding
 
 FRAMES = 240

@@ -26,7 +26,7 @@ from controlroom.window.qt.pacer import FRAME_S, Pacer
 from controlroom.window.qt.run import Wanted, open_window, settle
 from controlroom.window.qt.window import ControlRoomWindow
 from controlroom.window.transport import Mode
-from engine.service.replay import read_recording
+from engine.incidents.replay import read_recording
 from lab.bench.documentation_pictures import INCIDENTS
 
 WIDTH, HEIGHT = 1280, 720

@@ -13,9 +13,8 @@ from msgspec.structs import replace
 
 from engine.agents import repair_planning
 from engine.agents.repair_fit import FITTING, fits
-from engine.cluster import action_catalogue
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.consensus.cluster import action_catalogue
+from engine.core.types import (
     Adjust,
     Evidence,
     FaultKind,
@@ -29,7 +28,8 @@ from engine.vocabulary import (
     Signal,
     SignalKind,
 )
-from lab.bench.counted_shop import SHOP, Harm, ShopStream
+from engine.telemetry.sliding_window import SlidingWindow
+from lab.bench.simulated_shop import SHOP, Harm, ShopStream
 
 LASTS_MS = 30_000
 """Time until a plan expires."""

@@ -7,12 +7,12 @@ from statistics import median
 from time import perf_counter
 from typing import NamedTuple
 
-from engine.cluster.genesis import Genesis
-from engine.ledger.snapshot import snapshot_path
-from engine.process.logging_setup import logging_to
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.ledger.snapshot import snapshot_path
+from engine.core.process.logging_setup import logging_to
+from lab.bench.bench_session import Sitting
 from lab.bench.figure import Figure
 from lab.bench.quiet_year import Fold, QuietYear
-from lab.bench.sitting import Sitting
 
 DAYS = 365
 START_AIM_S = 5.0

@@ -14,12 +14,12 @@ from chaos.drill.environment import BrokenWorld
 from engine.cli import CommandError
 from engine.cli.doctor import DEMONSTRATION
 from engine.cli.extras import ensure
-from engine.cluster.fleet_manifest import MAX_SERVICES
-from engine.codec import Malformed
+from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
+from engine.core.codec import Malformed
 from lab.bench import consensus, stream, under_attack
+from lab.bench.bench_session import Sitting
 from lab.bench.figure import Figure, table
 from lab.bench.idle_cost import Sample, figures, sample
-from lab.bench.sitting import Sitting
 from lab.cli.drill import interruptible, machine
 
 __all__ = ["add_arguments", "run"]
@@ -154,7 +154,7 @@ def run(args: argparse.Namespace) -> int:
     if args.json is not None and not args.json.parent.is_dir():
         raise CommandError(f"{args.json}: no such folder to write to", exit_code=2)
     if args.subject == WORTH:
-        from lab.cli import worth
+        from lab.cli import ablation as worth
 
         return worth.run(args)
     sitting = Sitting(lambda line: print(line, flush=True))
@@ -174,7 +174,8 @@ def run(args: argparse.Namespace) -> int:
 
 def _found(task: Path, say: Callable[[str], None]) -> list[Figure]:
     """Measure how often a search finds the right runbook."""
-    from lab.bench import library_questions, library_task
+    from lab.bench import runbook_questions as library_questions
+    from lab.bench import runbook_recall as library_task
 
     return library_questions.bench(task, say) if task.is_file() else library_task.bench(task)
 
@@ -189,7 +190,8 @@ def _parts(args: argparse.Namespace, sitting: Sitting) -> list[Callable[[], list
         case "stream":
             return [lambda: stream.bench(args.repeat or stream.ROUNDS, args.clients, sitting)]
         case "senses" | "hindsight" as subject:
-            from lab.bench import hindsight, senses
+            from lab.bench import backtest as hindsight
+            from lab.bench import detectors as senses
 
             bench = {"senses": senses.bench, "hindsight": hindsight.bench}[subject]
             return [lambda: bench(args.repeat or STARTS, sitting)]
@@ -200,12 +202,14 @@ def _parts(args: argparse.Namespace, sitting: Sitting) -> list[Callable[[], list
 
             return [lambda: year.bench(args.repeat or STARTS, sitting)]
         case "library":
-            from lab.bench import library
+            from lab.bench import runbook_search as library
 
             found = [lambda: _found(args.task, sitting)] if args.task is not None else []
             return [*found, lambda: library.bench(args.repeat or STARTS, sitting)]
         case "council" | "five" as subject:
-            from lab.bench import council, five, outside_council
+            from lab.bench import external_plan_assessment as outside_council
+            from lab.bench import plan_assessment as council
+            from lab.bench import responder_comparison as five
 
             parts = {"council": (council.bench, outside_council.bench), "five": (five.bench,)}
             return [partial(it, sitting) for it in parts[subject]]

@@ -6,8 +6,11 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.codec import Malformed
-from lab.evaluation import board, single_series, strengths, truth, warned
+from engine.core.codec import Malformed
+from lab.evaluation import ground_truth as truth
+from lab.evaluation import nab_score as board
+from lab.evaluation import single_series, strengths
+from lab.evaluation import warning_measures as warned
 from lab.evaluation.calibration import SURE, calibration
 from lab.evaluation.pairing import Gate, Lines, Pair, gates, table
 

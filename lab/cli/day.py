@@ -7,16 +7,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
-from engine.cli.part import add_which_run, run_named
-from engine.codec import Malformed
-from engine.paths import RunPaths
+from engine.cli.component import add_which_run, run_named
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
 
 if TYPE_CHECKING:
-    from engine.cluster.fleet_manifest import Manifest
-    from engine.settings import Settings
-    from lab.day.kept import Kept, Result
-    from lab.day.observed_run import ObservedRun
-    from lab.day.scenes import Day, OwnScene, UsualScene
+    from engine.config.loader import Settings
+    from engine.consensus.cluster.fleet_manifest import Manifest
+    from lab.soak.observed_instance import ObservedRun
+    from lab.soak.progress import Kept, Result
+    from lab.soak.scenarios import Day, OwnScene, UsualScene
 
 __all__ = ["add_arguments", "run"]
 
@@ -57,10 +57,10 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: The file is invalid, or no instance monitors the fleet.
     """
-    from engine.settings import settings_of
+    from engine.config.loader import settings_of
     from lab.cli.drill import interruptible
-    from lab.day.kept import Kept, place_of
-    from lab.day.observed_run import ObservedRun
+    from lab.soak.observed_instance import ObservedRun
+    from lab.soak.progress import Kept, place_of
 
     paths = run_named(args.run_dir)
     try:
@@ -85,8 +85,8 @@ def _scenes(
     args: argparse.Namespace, fleet: "Manifest", settings: "Settings"
 ) -> tuple["Day", list["OwnScene | UsualScene"]]:
     """Load the soak test file and return it with the scenarios that ``--only`` selects."""
-    from engine.toml_files import toml_text
-    from lab.day.scenes import read_day, scenes_of
+    from engine.core.io.toml_files import toml_text
+    from lab.soak.scenarios import read_day, scenes_of
 
     try:
         day = read_day(toml_text(args.file))
@@ -111,8 +111,8 @@ async def _measure(args: argparse.Namespace, watched: "ObservedRun", settings: "
     Raises:
         CommandError: The swarm is not ready, or the user declined.
     """
-    from engine.resources.bindings import on_this_machine
-    from lab.day.strain import MINUTES, measure
+    from engine.remediation.resources.bindings import on_this_machine
+    from lab.soak.monitoring_overhead import MINUTES, measure
 
     _say(f"for {MINUTES} min the swarm of {watched.paths.root} is stopped every other half minute")
     _confirm(args)
@@ -145,8 +145,8 @@ async def _play(
     scenes: list["OwnScene | UsualScene"],
     kept: "Kept",
 ) -> int:
-    from lab.day.play import Player
-    from lab.day.table import ending_of
+    from lab.soak.runner import Player
+    from lab.soak.table import ending_of
 
     if args.anew:
         kept.forget()
@@ -193,7 +193,7 @@ def _ask(
     Raises:
         CommandError: The user declined.
     """
-    from engine.orchestrators.found import counted
+    from engine.remediation.orchestrators.discovered import counted
 
     faults = [it for it in left if not (it.quiet or it.planned)]
     minutes = (sum(it.lasts_s for it in faults) + 2 * day.after_s * len(left)) / 60
@@ -206,7 +206,7 @@ def _ask(
 
 
 def _confirm(args: argparse.Namespace) -> None:
-    from engine.cli.questions import Questions
+    from engine.cli.prompts import Questions
 
     if not args.yes and not Questions(take_defaults=False).agreed("Begin?", default=True):
         raise CommandError("nothing was done")
@@ -226,7 +226,7 @@ async def _until_ready(watched: "ObservedRun") -> None:
 
 def _tell(file: Path | None, results: Sequence["Result"]) -> None:
     """Print the results table, and write the ``--json`` file if requested."""
-    from lab.day.table import Cost, summary_lines, table_lines
+    from lab.soak.table import Cost, summary_lines, table_lines
 
     if not results:
         return
@@ -239,7 +239,7 @@ def _write(file: Path | None, told: dict[str, object]) -> None:
     """Write ``told`` and a description of the machine to the ``--json`` file, if any."""
     import msgspec
 
-    from engine.files import replace_file
+    from engine.core.io.files import replace_file
     from lab.cli.drill import machine
 
     if file is not None:

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.cli.against_swarm import HARMS, size_for, traitor_of
-from chaos.cli.choosing import possible, print_experiments
-from chaos.cli.concealed import add_descriptor, conceal
+from chaos.cli.agent_faults import HARMS, size_for, traitor_of
+from chaos.cli.experiment_selection import possible, print_experiments
+from chaos.cli.hidden_arguments import add_descriptor, conceal
 from chaos.drill import environment
-from chaos.drill.attack_swarm import KILL_SHARE, SIZE_FOR_SHARE
+from chaos.drill.agent_kill import KILL_SHARE, SIZE_FOR_SHARE
 from chaos.drill.environment import BrokenWorld
 from chaos.drill.experiments import (
     ExperimentPlan,
@@ -23,7 +23,7 @@ from chaos.drill.experiments import (
     draw,
 )
 from chaos.drill.kill_matrix import cells_for, play_all
-from chaos.drill.kill_moments import Moment
+from chaos.drill.kill_phases import Moment
 from chaos.drill.measurement import Report, RunRecord
 from chaos.drill.report import run_line, table
 from chaos.drill.run import (
@@ -34,13 +34,13 @@ from chaos.drill.run import (
 )
 from chaos.drill.save_recording import keep_recording
 from engine.cli import CommandError
+from engine.cli.component import swarm_size
 from engine.cli.doctor import DEMONSTRATION
 from engine.cli.extras import ensure
-from engine.cli.part import swarm_size
-from engine.cluster.policy import DRILL_RULES
-from engine.codec import Malformed
-from engine.files import replace_file
-from engine.process.instance_lock import stay_alone
+from engine.consensus.cluster.policy import DRILL_RULES
+from engine.core.codec import Malformed
+from engine.core.io.files import replace_file
+from engine.core.process.instance_lock import stay_alone
 
 __all__ = ["HARMS", "add_arguments", "run", "size_for", "traitor_of"]
 
@@ -189,7 +189,7 @@ async def interruptible(work: Coroutine[None, None, int]) -> int:
 
 
 async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int:
-    from engine.postmortem.wording import span_in_words
+    from engine.incidents.postmortem.wording import span_in_words
     from lab.comparison.schedule import Task, expected_s
 
     print(f"automation: {DRILL_RULES.in_words()} (auto for all risks: this is a drill)")
@@ -218,8 +218,8 @@ async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
 
 async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int:
     """Run every experiment with every responder and write a report. Return 0 if all passed."""
-    from lab.comparison.kept_runs import KeptRuns, Setting
     from lab.comparison.page import write_pages
+    from lab.comparison.run_store import KeptRuns, Setting
     from lab.comparison.schedule import POLICIES, tasks_of
     from lab.comparison.series import Series
 

@@ -13,13 +13,13 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from engine.bounded_files import text_in
 from engine.cli import CommandError
-from engine.cli.cores import spread
-from engine.cluster.fleet_manifest import OUTSIDE, Objective
-from engine.codec import Malformed
-from engine.files import replace_file
-from engine.postmortem.plain import plain
+from engine.cli.parallel import spread
+from engine.consensus.cluster.fleet_manifest import OUTSIDE, Objective
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import text_in
+from engine.core.io.files import replace_file
+from engine.incidents.postmortem.escaping import plain
 from engine.telemetry import recording as recordings
 
 MAX_ONSETS_BYTES = 4 << 20

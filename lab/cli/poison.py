@@ -12,17 +12,17 @@ from pathlib import Path
 import aiohttp
 
 from engine.cli import CommandError
-from engine.clock import SystemClock
-from engine.codec import Malformed
-from engine.paths import RunPaths
-from engine.postmortem.plain import plain
-from engine.process.logging_setup import logging_to
-from engine.scribe.budget import Accounts, accounts_of
-from engine.scribe.model import short_name
-from engine.scribe.offers import models_in, offers_of
-from engine.scribe.order import Written
-from engine.scribe.settings import Models, read_models
-from engine.scribe.writer import Writer
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.process.logging_setup import logging_to
+from engine.incidents.postmortem.escaping import plain
+from engine.llm.budget import Accounts, accounts_of
+from engine.llm.model import short_name
+from engine.llm.model_selection import models_in, offers_of
+from engine.llm.request import Written
+from engine.llm.router import Writer
+from engine.llm.settings import Models, read_models
 from lab.bench import poison
 from lab.bench.poison_texts import Poison, poisons
 

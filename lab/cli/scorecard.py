@@ -14,8 +14,8 @@ import msgspec
 import platformdirs
 
 from engine.cli import CommandError
-from engine.codec import Malformed
-from engine.files import replace_file
+from engine.core.codec import Malformed
+from engine.core.io.files import replace_file
 from lab.scorecard.fleets import CHECKOUT, FaultScene, Fleet, Scene, fleet_names, load_fleet
 from lab.scorecard.judge import judge
 from lab.scorecard.results import ResultStore, current_commit

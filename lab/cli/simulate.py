@@ -12,15 +12,15 @@ from itertools import count, islice
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.cores import spread
-from engine.cluster.quorum import MOST_AGENTS, most_replicas_of, too_many
-from engine.service.message_trace import Trace
-from lab.cli import exhaust
+from engine.cli.parallel import spread
+from engine.consensus.cluster.quorum import MOST_AGENTS, most_replicas_of, too_many
+from engine.incidents.message_trace import Trace
+from lab.cli import model_check as exhaust
 from lab.simulator.coverage import Coverage
-from lab.simulator.play import Played, play, size_of
+from lab.simulator.fault_simulation import CALM_TICKS, SETTINGS, Storm
 from lab.simulator.scenario import Scenario
+from lab.simulator.seed_runner import Played, play, size_of
 from lab.simulator.shrink import shrink
-from lab.simulator.storm import CALM_TICKS, SETTINGS, Storm
 from lab.simulator.trace import Tracer
 
 SEEDS = range(200)

@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from chaos.drill.measurement import RunRecord
-from lab.comparison.kept_runs import KeptRun, Setting
 from lab.comparison.resilience import Score
+from lab.comparison.run_store import KeptRun, Setting
 from lab.comparison.schedule import POLICIES, Cell
 
 

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator, Mapping
 
-from engine.orchestrators.found import counted
-from engine.postmortem.blocks import Block, Items, Paragraph, Proofs, Table
-from lab.comparison.kept_runs import KeptRun
+from engine.incidents.postmortem.blocks import Block, Items, Paragraph, Proofs, Table
+from engine.remediation.orchestrators.discovered import counted
 from lab.comparison.prevention import WITH, left_alone, pairs_of
 from lab.comparison.resilience import Score
+from lab.comparison.run_store import KeptRun
 from lab.comparison.schedule import Cell
 
 MOST_LOSSES = 10

@@ -7,13 +7,13 @@ import msgspec
 
 from chaos.drill.experiment_files import ExperimentFile
 from chaos.drill.experiments import catalogue, files
-from engine.files import replace_file
-from engine.postmortem import as_html, as_markdown
-from engine.postmortem.plain import markdown
+from engine.core.io.files import replace_file
+from engine.incidents.postmortem import as_html, as_markdown
+from engine.incidents.postmortem.escaping import markdown
 from lab.comparison.comparison import Comparison
-from lab.comparison.kept_runs import KeptRuns, Setting
 from lab.comparison.report import Report
 from lab.comparison.resilience import Weights, read_weights, score_of
+from lab.comparison.run_store import KeptRuns, Setting
 from lab.comparison.schedule import Cell
 
 HTML, MARKDOWN = "report.html", "report.md"

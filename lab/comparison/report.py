@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Iterable, Iterator
 
-from engine.orchestrators.found import counted
-from engine.postmortem.blocks import Block, Folded, Line, Paragraph, Plot, Table
-from engine.postmortem.wording import listed
+from engine.incidents.postmortem.blocks import Block, Folded, Line, Paragraph, Plot, Table
+from engine.incidents.postmortem.wording import listed
+from engine.remediation.orchestrators.discovered import counted
 from lab.comparison.comparison import Comparison
 from lab.comparison.detail import one_run, prevention, resilience, seconds_in_words
 from lab.comparison.figures import (
@@ -16,7 +16,7 @@ from lab.comparison.figures import (
     summary_of,
     unhurt,
 )
-from lab.comparison.kept_runs import KeptRun
+from lab.comparison.run_store import KeptRun
 from lab.comparison.schedule import Cell, missing
 from lab.comparison.survival import kaplan_meier, share_at, within
 

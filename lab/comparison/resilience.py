@@ -6,8 +6,8 @@ from pathlib import Path
 import msgspec
 
 from chaos.drill.measurement import RunRecord
-from engine.codec import Malformed
-from engine.toml_files import tables_in
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import tables_in
 
 WEIGHTS = Path(__file__).resolve().parents[2] / "assets" / "resilience.toml"
 NOT_RUN = "not run"

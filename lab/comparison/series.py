@@ -10,12 +10,12 @@ import msgspec
 
 from chaos.drill.measurement import RunRecord, nothing_measured
 from chaos.drill.report import run_line
-from engine.codec import Malformed
-from engine.orchestrators.found import counted
-from engine.postmortem.wording import span_in_words
+from engine.core.codec import Malformed
+from engine.incidents.postmortem.wording import span_in_words
+from engine.remediation.orchestrators.discovered import counted
 from lab.comparison.figures import counts
-from lab.comparison.kept_runs import KeptRun, KeptRuns
-from lab.comparison.run_story import certificates_of, postmortems_of, steps_of
+from lab.comparison.run_store import KeptRun, KeptRuns
+from lab.comparison.run_timeline import certificates_of, postmortems_of, steps_of
 from lab.comparison.schedule import Task, expected_s
 
 LONGEST_S = 600.0

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import numpy as np
 
 from lab.evaluation.folds import folds
-from lab.evaluation.truth import Case, Said, shares_of
+from lab.evaluation.ground_truth import Case, Said, shares_of
 
 SURE = 0.8
 PRIOR = 0.1

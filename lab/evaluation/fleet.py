@@ -5,25 +5,25 @@ and evaluated once a second, as in an agent. A past incident thereby becomes a r
 the code that handled it.
 """
 
-from engine.agents.aftermath import LEAST_RECOVERY_MS
 from engine.agents.conclusive import CONCLUSIVE_PERMILLE
 from engine.agents.detecting_window import window_of
 from engine.agents.detection import alarmed, anomalies, recovered
 from engine.agents.diagnosis import rank
 from engine.agents.opening import FURTHER_OPENS_AFTER_MS, SETTLE_MS
+from engine.agents.recovery import LEAST_RECOVERY_MS
 from engine.agents.scope import Scope
-from engine.cluster.fleet_manifest import (
+from engine.consensus.cluster.fleet_manifest import (
     OUTSIDE,
     CallSpec,
     Manifest,
     Objective,
     ServiceSpec,
 )
+from engine.core.types import ServiceName
 from engine.telemetry.recording import Recording, Told, known_at_s
 from engine.telemetry.records import Point, Span
 from engine.telemetry.records_to_observations import RecordsToObservations, is_observation
-from engine.vocabulary import ServiceName
-from lab.evaluation.senses import Alarm, Answer, Ranked
+from lab.evaluation.method_types import Alarm, Answer, Ranked
 
 LOOK_EVERY_MS = 1_000
 MOST_LOOKS = 60
@@ -85,7 +85,7 @@ class FleetDetector:
         return found
 
     def _look(self, now_ms: int) -> list[Alarm]:
-        """Evaluate once, like ``engine.agents.mind`` but without the steps that need other agents."""
+        """Evaluate once, like ``engine.agents.planner`` but without the steps that need other agents."""
         for incident in list(self._open):
             if not incident.is_diagnosed:
                 self._diagnose(incident, now_ms)

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from hashlib import sha256
 from typing import NamedTuple
 
-from lab.evaluation.truth import Case
+from lab.evaluation.ground_truth import Case
 
 SEED = 7
 

@@ -3,18 +3,18 @@
 from collections.abc import Sequence
 from functools import partial
 
-from engine.diagnosis.ranking import EVEN_WEIGHT
+from engine.analysis.diagnosis.ranking import EVEN_WEIGHT
 from engine.telemetry.recording import Recording, Told
+from lab.evaluation.anomalies import Signs, undiagnosed
 from lab.evaluation.baselines import detectors, events, metrics
-from lab.evaluation.council import Council
-from lab.evaluation.own_detector import own_diagnosis, watch
-from lab.evaluation.senses import (
+from lab.evaluation.degraded_agents import Council
+from lab.evaluation.method_types import (
     Alarm,
     Diagnose,
     Forecast,
     Method,
 )
-from lab.evaluation.signs import Signs, undiagnosed
+from lab.evaluation.own_detector import own_diagnosis, watch
 
 
 class Unwatched:

@@ -2,23 +2,23 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from engine.detection.detector import CROWD_NATS as CROWD_NATS
-from engine.detection.detector import Detector, Sign
-from engine.detection.incidents import Incidents
-from engine.diagnosis.culprit import blame
-from engine.diagnosis.evidence import Ground
-from engine.diagnosis.finding import find
-from engine.diagnosis.onset import onset_s
-from engine.diagnosis.ranking import GROUND_WEIGHT
-from engine.senses.runway import Runway
-from engine.senses.strangeness import Excursions, Strangeness
+from engine.analysis.detection.detector import CROWD_NATS as CROWD_NATS
+from engine.analysis.detection.detector import Detector, Sign
+from engine.analysis.detection.incidents import Incidents
+from engine.analysis.diagnosis.culprit import blame
+from engine.analysis.diagnosis.evidence import Ground
+from engine.analysis.diagnosis.finding import find
+from engine.analysis.diagnosis.onset import onset_s
+from engine.analysis.diagnosis.ranking import GROUND_WEIGHT
+from engine.core.stats.anomaly_score import Excursions, Strangeness
+from engine.core.stats.time_to_limit import Runway
 from engine.telemetry.history import History
 from engine.telemetry.recording import Recording, Told
 from engine.telemetry.records import Point, Span
 from engine.telemetry.records_to_observations import is_of_fleet
+from lab.evaluation.error_budgets import BURNING, Promises
 from lab.evaluation.fleet import FleetDetector
-from lab.evaluation.promises import BURNING, Promises
-from lab.evaluation.senses import Alarm, Answer, Forecast, Question, Ranked
+from lab.evaluation.method_types import Alarm, Answer, Forecast, Question, Ranked
 
 LONE_DIGITS = 5.0
 """Alarm threshold for a single series: the combined anomaly score, as -log10 of a probability."""

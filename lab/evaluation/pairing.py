@@ -16,7 +16,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from lab.evaluation.folds import Fold, folds, system_of
-from lab.evaluation.truth import Case, Measure, Named, Part, Said
+from lab.evaluation.ground_truth import Case, Measure, Named, Part, Said
 
 DRAWS = 4_000
 SEED = 7

@@ -12,7 +12,7 @@ import msgspec
 from engine.telemetry.history import History
 from engine.telemetry.recording import Recording, Told, known_at_s
 from engine.telemetry.records import Point
-from lab.evaluation.senses import (
+from lab.evaluation.method_types import (
     Alarm,
     Answer,
     Detector,
@@ -56,7 +56,7 @@ def play(
     preloaded batches instead of the recording's files.
 
     Raises:
-        engine.codec.Malformed: A file of the recording is damaged.
+        engine.core.codec.Malformed: A file of the recording is damaged.
     """
     replay = _Replay(recording, method, told_s)
     for now_s, points in batches_of or batches(recording.points()):

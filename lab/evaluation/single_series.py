@@ -6,7 +6,7 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.evaluation.truth import MERGE_S, Case, Said
+from lab.evaluation.ground_truth import MERGE_S, Case, Said
 
 RECALLS = (0.5, 0.7, 0.8, 0.9)
 PROBATION, MOST_PROBATION = 0.15, 750

@@ -5,10 +5,10 @@ This allows the threshold to be chosen on other systems than the one that is sco
 
 from collections.abc import Mapping, Sequence
 
-from engine.detection.incidents import Incidents
+from engine.analysis.detection.incidents import Incidents
 from engine.telemetry.recording import Recording
-from lab.evaluation.signs import LEAST_STRENGTH
-from lab.evaluation.truth import Case, Said
+from lab.evaluation.anomalies import LEAST_STRENGTH
+from lab.evaluation.ground_truth import Case, Said
 
 STRENGTHS = (1.0, 1.1, 0.9, 1.25, 0.8, 1.5, LEAST_STRENGTH)
 """Candidate thresholds, closest to the default first, because ties go to the first."""

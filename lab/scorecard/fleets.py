@@ -5,8 +5,8 @@ from typing import Annotated
 
 import msgspec
 
-from engine.codec import Malformed
-from engine.toml_files import tables_in
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import tables_in
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 FLEETS_DIR = CHECKOUT / "lab" / "fleets"

@@ -5,9 +5,9 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
-from engine.council.state import WITH_PEOPLE
+from engine.consensus.state_machine.state import WITH_PEOPLE
+from engine.core.types import OutcomeKind
 from engine.stream.state import IncidentRow, TimelineEntry
-from engine.vocabulary import OutcomeKind
 from lab.scorecard.recording import ActionRecord, IncidentRecord, NotificationRecord
 
 UNKNOWN_SERVICE = "?"

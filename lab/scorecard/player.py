@@ -15,12 +15,12 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from lab.day import shell
 from lab.scorecard.fleets import FaultScene, Fleet, Scene, load_fleet
 from lab.scorecard.judge import is_served, is_settled
 from lab.scorecard.product import HarnessError, Product
 from lab.scorecard.recording import Played, Progress, Recording
 from lab.scorecard.visitors import Visitors
+from lab.soak import shell
 
 POLL_S = 0.5
 READY_TIMEOUT_S = 300.0

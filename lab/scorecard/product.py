@@ -13,17 +13,17 @@ import msgspec
 from aiohttp import web
 
 from engine.cli.connect import FILE
-from engine.cli.run_folder import run_folder
+from engine.cli.instance_config import run_folder
+from engine.core.types import CommandId, Ended, Ending, IncidentKey
 from engine.stream.commands import Shown
 from engine.stream.connection import Happened, LinkEvent, Received
 from engine.stream.link import NotConnected, Wish
-from engine.stream.runs import Place
+from engine.stream.local_instances import Place
 from engine.stream.state import IncidentRow, ScreenState
 from engine.stream.wire import Lane
-from engine.vocabulary import CommandId, Ended, Ending, IncidentKey
-from lab.day import shell
 from lab.scorecard.fleets import CHECKOUT
 from lab.scorecard.observations import Observations
+from lab.soak import shell
 
 MAIN = (sys.executable, str(CHECKOUT / "main.py"))
 COMMAND_TIMEOUT_S = 300.0

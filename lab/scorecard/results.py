@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from engine.files import replace_file
+from engine.core.io.files import replace_file
 from lab.scorecard.fleets import CHECKOUT
 from lab.scorecard.recording import Recording
 

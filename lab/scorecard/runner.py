@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from engine.process.parent_watch import dying_with
+from engine.core.process.parent_watch import dying_with
 from lab.scorecard.fleets import CHECKOUT, Fleet, Scene
 from lab.scorecard.judge import judge
 from lab.scorecard.recording import Played, Progress

@@ -11,8 +11,7 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from engine.cluster.genesis import Genesis
-from engine.codec import Malformed, encode
+from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Refused
 from engine.consensus.digests import batch_digest
 from engine.consensus.messages import (
@@ -31,7 +30,8 @@ from engine.consensus.messages import (
     ViewChange,
     Vote,
 )
-from engine.vocabulary import AgentId
+from engine.core.codec import Malformed, encode
+from engine.core.types import AgentId
 from lab.simulator.members import Members
 
 Outgoing = list[tuple[int, bytes]]

@@ -2,17 +2,17 @@
 
 from contextlib import suppress
 
-from engine.codec import Malformed, decode
 from engine.consensus.committee import OtherEpoch, Refused
 from engine.consensus.evidence import Evidence, content_of, subject_of, verify_evidence
 from engine.consensus.log import MOST_ACCEPTED
 from engine.consensus.messages import AnyMessage, Proposal, Status, Vote
 from engine.consensus.replica import Replica
 from engine.consensus.settings import Settings
-from engine.council import Happening
-from engine.vocabulary import AgentId, Digest, Entry, Signed, Submission
-from lab.simulator.law import Law
+from engine.consensus.state_machine import Happening
+from engine.core.codec import Malformed, decode
+from engine.core.types import AgentId, Digest, Entry, Signed, Submission
 from lab.simulator.members import Members
+from lab.simulator.reference_machine import Law
 from lab.simulator.violation import Violation
 
 __all__ = ["Checker", "Violation"]

@@ -4,13 +4,13 @@ import random
 from collections.abc import Callable
 from functools import partial
 
-from engine.cluster.catalogues import NEWEST, Catalogue
+from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.effects import Receive, Submit, Tick
 from engine.consensus.settings import Settings
-from engine.vocabulary import AgentId
+from engine.core.types import AgentId
 from lab.simulator.adversary import TWINS, Liar
-from lab.simulator.agenda import Agenda
 from lab.simulator.checker import Checker
+from lab.simulator.event_queue import Agenda
 from lab.simulator.members import Members
 from lab.simulator.network import Network
 from lab.simulator.node import Node

@@ -6,11 +6,11 @@ executes it at most once.
 
 from dataclasses import dataclass, field
 
-from engine.cluster.action_catalogue import plan
-from engine.cluster.catalogues import NEWEST
-from engine.cluster.certificate import certificate_digest, objection_to
-from engine.cluster.policy_in_force import Law
-from engine.vocabulary import (
+from engine.consensus.cluster.action_catalogue import plan
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.consensus.cluster.certificate import certificate_digest, objection_to
+from engine.consensus.cluster.effective_policy import Law
+from engine.core.types import (
     Acted,
     Anomaly,
     Certificate,
@@ -24,8 +24,8 @@ from engine.vocabulary import (
     Signal,
     SignalKind,
 )
-from lab.simulator.law import Law as Canon
 from lab.simulator.members import BACK, MANIFEST
+from lab.simulator.reference_machine import Law as Canon
 
 ANOMALY = Anomaly(Signal(BACK, SignalKind.LIVENESS), 0, 1000, 20, 990)
 SUSPECT = Hypothesis(BACK, FaultKind.CRASH, 900)

@@ -27,8 +27,8 @@ from engine.consensus.messages import (
     encode_packet,
 )
 from engine.consensus.view_change import select
-from engine.signing import Signer
-from lab.simulator.futures import EVERYBODY, Message, Wire
+from engine.core.signing import Signer
+from lab.simulator.replica_states import EVERYBODY, Message, Wire
 
 PLACE = 1
 

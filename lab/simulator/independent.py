@@ -9,9 +9,9 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from engine.cluster.genesis import Genesis
-from engine.signing import Domain, Verifier
-from engine.vocabulary import Certificate, Entry
+from engine.consensus.cluster.genesis import Genesis
+from engine.core.signing import Domain, Verifier
+from engine.core.types import Certificate, Entry
 
 _CONSENSUS = Domain("incident-commander/1/consensus")
 _CERTIFICATE = Domain("incident-commander/1/certificate")

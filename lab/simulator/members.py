@@ -3,24 +3,24 @@
 import hashlib
 from functools import lru_cache
 
-from engine.cluster.catalogues import NEWEST, Catalogue
-from engine.cluster.fleet_manifest import (
+from engine.consensus.cluster.catalogues import NEWEST, Catalogue
+from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
     Manifest,
     Objective,
     ServiceSpec,
 )
-from engine.cluster.genesis import ACTUATOR, Genesis, Member
-from engine.cluster.policy import DRILL_RULES
-from engine.codec import encode
+from engine.consensus.cluster.genesis import ACTUATOR, Genesis, Member
+from engine.consensus.cluster.policy import DRILL_RULES
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.consensus.evidence import convicts
 from engine.consensus.messages import decode_packet
 from engine.consensus.settings import Settings
-from engine.council import Council
-from engine.signing import Domain
-from engine.vocabulary import (
+from engine.consensus.state_machine import Council
+from engine.core.codec import encode
+from engine.core.signing import Domain
+from engine.core.types import (
     AgentId,
     AuthorId,
     CommandId,

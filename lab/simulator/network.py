@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
-from engine.vocabulary import AgentId
+from engine.core.types import AgentId
 
 
 @dataclass

@@ -3,9 +3,8 @@
 from collections.abc import Collection, Sequence
 from typing import Protocol
 
-from engine.cluster.charter import Charter
-from engine.codec import encode
 from engine.consensus.clients import ClientTable
+from engine.consensus.cluster.epoch_changes import Charter
 from engine.consensus.commit_certificate import check_entry
 from engine.consensus.effects import (
     AnyRecord,
@@ -26,14 +25,15 @@ from engine.consensus.messages import Entries
 from engine.consensus.replica import Replica
 from engine.consensus.resume import Resume
 from engine.consensus.settings import Settings
-from engine.council import Happening
-from engine.vocabulary import AgentId, Convicted, Digest, Entry
+from engine.consensus.state_machine import Happening
+from engine.core.codec import encode
+from engine.core.types import AgentId, Convicted, Digest, Entry
 from lab.simulator.adversary import AMNESIAC, Liar
 from lab.simulator.checker import Checker
-from lab.simulator.law import DIGEST_EVERY
 from lab.simulator.members import Members
-from lab.simulator.mind import Mind
 from lab.simulator.outbox import FIRST_COUNTER, Outbox
+from lab.simulator.planner import Mind
+from lab.simulator.reference_machine import DIGEST_EVERY
 from lab.simulator.storage import reread, torn
 from lab.simulator.trace import Tracer
 

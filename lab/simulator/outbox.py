@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator
 
 from engine.consensus.clients import ClientTable, Key
-from engine.vocabulary import AuthorId, Operation
+from engine.core.types import AuthorId, Operation
 from lab.simulator.members import HashSigner, Members
 
 RESEND_MS = 500

@@ -8,7 +8,7 @@ import random
 
 import msgspec
 
-from engine.cluster.catalogues import FIRST, NEWEST, SECOND, Catalogue
+from engine.consensus.cluster.catalogues import FIRST, NEWEST, SECOND, Catalogue
 from lab.simulator.adversary import AMNESIAC, WAYS
 
 STORM_MS = 4000

@@ -14,14 +14,14 @@ from types import FunctionType, MethodType
 
 import msgspec
 
-from engine.cluster.genesis import Genesis
+from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee
 from engine.consensus.log import Slot
 from engine.consensus.messages import PrePrepare, ViewChange, open_message
 from engine.consensus.replica import Replica
 from engine.consensus.state import State
-from engine.consensus.succession import Succession
-from engine.vocabulary import Entry
+from engine.consensus.view_changer import Succession
+from engine.core.types import Entry
 from lab.simulator.members import HashSigner, HashVerifier
 
 _LEFT_OUT = frozenset({

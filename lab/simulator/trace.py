@@ -3,7 +3,7 @@
 import hashlib
 
 from engine.consensus.effects import Trace
-from engine.vocabulary import AgentId, TraceEvent
+from engine.core.types import AgentId, TraceEvent
 
 NS_PER_MS = 1_000_000
 AT_ONCE = 1_000

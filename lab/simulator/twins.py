@@ -24,9 +24,9 @@ from engine.consensus.effects import (
 )
 from engine.consensus.replica import Replica
 from engine.consensus.resume import Resume
-from engine.vocabulary import AgentId
-from lab.simulator.futures import PATIENT_MS, SETTINGS
+from engine.core.types import AgentId
 from lab.simulator.members import Members
+from lab.simulator.replica_states import PATIENT_MS, SETTINGS
 from lab.simulator.snapshot import canonical, copied
 from lab.simulator.violation import Violation
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.signing import Ed25519Signer
-from engine.stream.remembered import Engines
+from engine.core.signing import Ed25519Signer
+from engine.stream.saved_engines import Engines
 from infra.app import synthesise
 from infra.environments import Environment, Owner, environment
 

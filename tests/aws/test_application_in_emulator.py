@@ -26,24 +26,24 @@ import pytest
 import pytest_asyncio
 
 from chaos.drill.observation import LedgerTail
-from engine.clock import SystemClock
-from engine.council import Council, IncidentStatus
-from engine.ledger.sqlite import open_ledger
-from engine.paths import RunPaths
-from engine.stream.afar import afar_named
+from engine.consensus.ledger.sqlite import open_ledger
+from engine.consensus.state_machine import Council, IncidentStatus
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.core.types import OutcomeKind
 from engine.stream.commands import Operator
 from engine.stream.connection import LinkEvent, Received
-from engine.stream.remembered import Engines
-from engine.vocabulary import OutcomeKind
+from engine.stream.remote import afar_named
+from engine.stream.saved_engines import Engines
 from infra.deploy.cloud import Cloud
 from infra.deploy.health.swarm import run_in, swarm_in_tasks
 from infra.environments import LOCAL_ACCOUNT, Environment, environment
 from infra.functions import secret
 from infra.localaws import LocalAws, Running
-from infra.localaws.gate import HEADER
+from infra.localaws.auth import HEADER
 from infra.localaws.local import REGION
 from infra.names import Names
-from infra.screens.acquaintance import acquaint, hear
+from infra.screens.identity import acquaint, hear
 from infra.screens.tunnel import tunnel
 from infra.tools import cdk_command
 from lab.aws_emulator.task_processes import task_pids

@@ -5,9 +5,9 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from engine.scribe.converse_model import ConverseModel
-from engine.scribe.model import NotWritten, Prompt
-from engine.scribe.openai_model import OpenAiModel
+from engine.llm.converse_model import ConverseModel
+from engine.llm.model import NotWritten, Prompt
+from engine.llm.openai_model import OpenAiModel
 from infra.localaws import LocalAws
 from tests.little_model import CONTEXT_TOKENS, little_model
 

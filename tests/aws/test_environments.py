@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from infra.environments import (
     ACCOUNTS_FILE,
     NAMES,

@@ -11,7 +11,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from infra.localaws import LocalAws, Running
-from infra.localaws.gate import HEADER, TOKEN_FILE, Asked, objection_to
+from infra.localaws.auth import HEADER, TOKEN_FILE, Asked, objection_to
 from infra.localaws.local import REGION
 from tests.until import until
 

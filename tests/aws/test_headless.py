@@ -16,9 +16,9 @@ import pytest
 import pytest_asyncio
 
 from chaos.drill.observation import LedgerTail
-from engine.council import IncidentStatus
-from engine.paths import RunPaths
-from engine.vocabulary import OutcomeKind
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.paths import RunPaths
+from engine.core.types import OutcomeKind
 from infra.localaws import LocalAws, Running
 from lab.aws_emulator.task_processes import task_pids
 from lab.bench.aws.alarm import delay_s, prepare_engine, watched_s

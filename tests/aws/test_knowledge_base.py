@@ -7,10 +7,10 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
-from engine.scribe.knowledge_base import KnowledgeBase
-from engine.scribe.model import NotWritten
+from engine.llm.knowledge_base import KnowledgeBase
+from engine.llm.model import NotWritten
+from infra.deploy.cleanup import empty_buckets
 from infra.deploy.cloud import Cloud
-from infra.deploy.emptying import empty_buckets
 from infra.deploy.runbooks import KNOWN, Base, publish
 from infra.environments import environment
 from infra.localaws import LocalAws, Running

@@ -9,14 +9,8 @@ from pathlib import Path
 import pytest
 
 from infra.environments import Environment
-from infra.localaws import (
-    LocalAws,
-    LocalAwsFailed,
-    birth,
-    end_local_aws,
-    find_local_aws,
-    start_local_aws,
-)
+from infra.localaws import LocalAws, LocalAwsFailed, end_local_aws, find_local_aws, start_local_aws
+from infra.localaws import launch as birth
 from infra.target import confirm_target
 from tests.until import until
 

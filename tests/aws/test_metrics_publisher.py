@@ -10,7 +10,7 @@ import boto3
 import pytest
 from botocore.stub import Stubber
 
-from engine.aws.metrics_publisher import (
+from engine.core.aws.metrics_publisher import (
     CERTIFICATE,
     CLUSTER,
     STARTING_S,

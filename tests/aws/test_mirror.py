@@ -13,12 +13,8 @@ import pytest
 import pytest_asyncio
 from botocore.exceptions import ClientError, EndpointConnectionError
 
-from engine.aws.circuit import TRIES, State
-from engine.aws.clients import Client
-from engine.clock import SystemClock
-from engine.codec import Malformed, encode
-from engine.ledger.dynamodb import Mirror, clusters_in, read_mirror
-from engine.ledger.mirroring import (
+from engine.consensus.ledger.dynamodb import Mirror, clusters_in, read_mirror
+from engine.consensus.ledger.mirroring import (
     Diverged,
     Row,
     append_transaction,
@@ -27,15 +23,19 @@ from engine.ledger.mirroring import (
     first_transaction,
     partition,
 )
-from engine.ledger.mirroring import Head as MirrorHead
-from engine.ledger.sqlite import SqliteLedger, open_ledger
-from engine.ledger.verify import verify_ledger
-from engine.signing import Ed25519Verifier
-from engine.vocabulary import Entry
+from engine.consensus.ledger.mirroring import Head as MirrorHead
+from engine.consensus.ledger.sqlite import SqliteLedger, open_ledger
+from engine.consensus.ledger.verify import verify_ledger
+from engine.core.aws.circuit import TRIES, State
+from engine.core.aws.clients import Client
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed, encode
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import Entry
 from infra.localaws import LocalAws, Running
 from lab.bench.aws import make_ledger_table
 from tests.court import Court, restart
-from tests.unit.ledger.notary import Notary
+from tests.unit.consensus.ledger.notary import Notary
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(300)]
 

@@ -12,18 +12,18 @@ import msgspec
 import pytest
 from botocore.stub import Stubber
 
-from engine.scribe.settings import GUARDRAIL, KNOWLEDGE_BASE, Models, with_deployed
+from engine.llm.settings import GUARDRAIL, KNOWLEDGE_BASE, Models, with_deployed
 from infra.app import synthesise
+from infra.deploy.formatting import bill_lines
 from infra.deploy.hazards import cost_of
 from infra.deploy.preflight import models_objection
-from infra.deploy.telling import bill_lines
 from infra.environments import Environment, Owner, environment
+from infra.llm_access import access_to
 from infra.models import EMBEDDING_DIMENSIONS
-from infra.scribe_access import access_to
 from infra.stacks.account_wide import GITHUB, account_objection, once_objection
+from infra.stacks.context import Part
 from infra.stacks.converse import build_converse
 from infra.stacks.deploy_role import subjects
-from infra.stacks.part import Part
 from infra.stacks.security import build_security
 from tests.aws.conftest import BUILD, OWNERS
 from tests.aws.test_templates import one, resources, statements, template

@@ -76,9 +76,9 @@ def callers() -> dict[str, frozenset[str]]:
     found = {}
     for path in sorted((REPOSITORY / "engine").rglob("*.py")):
         name, text = str(path.relative_to(REPOSITORY)), path.read_text()
-        if name.startswith("engine/cli/") or name == "engine/service/engine.py":
+        if name.startswith("engine/cli/") or name == "engine/server/engine.py":
             continue
-        if "engine.aws" in text or "boto3" in text:
+        if "engine.core.aws" in text or "boto3" in text:
             found[name] = calls_in(path)
     return {name: called for name, called in found.items() if called}
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.cluster.founding import swarm_of
-from engine.cluster.quorum import quorum_of
+from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.quorum import quorum_of
 from infra.placement import place, zones_to_survive
 
 LETTERS = "abcdef"

@@ -7,7 +7,7 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
-from infra.deploy.ground import reach
+from infra.deploy.context import reach
 from infra.deploy.journal import Shelf
 from infra.environments import Environment
 from infra.target import WrongTarget, banner, check_account, check_addresses, confirm_target
@@ -99,7 +99,7 @@ def test_credentials_that_have_expired_are_said_with_the_way_to_new_ones(
     expired = ClientError({"Error": {"Code": "ExpiredToken"}}, "GetCallerIdentity")
     monkeypatch.setenv("AWS_REGION", "us-west-2")
     monkeypatch.setenv("AWS_DEFAULT_REGION", "us-west-2")
-    monkeypatch.setattr("infra.deploy.ground.confirm_target", Mock(side_effect=expired))
+    monkeypatch.setattr("infra.deploy.context.confirm_target", Mock(side_effect=expired))
 
     with pytest.raises(WrongTarget, match=r"ExpiredToken.*aws sso login"):
         reach(prod, Shelf(tmp_path, "prod"))

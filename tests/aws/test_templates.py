@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from engine.aws import metrics_publisher
+from engine.core.aws import metrics_publisher
 from infra.app import synthesise
 from infra.deploy.preflight import watched_objection
 from infra.environments import Environment, environment

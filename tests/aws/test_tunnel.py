@@ -20,20 +20,20 @@ import pytest
 from botocore.exceptions import ClientError
 
 from engine.cli import CommandError
-from engine.codec import Malformed
-from engine.stream.remembered import Engines
-from engine.vocabulary import Digest
+from engine.core.codec import Malformed
+from engine.core.types import Digest
+from engine.stream.saved_engines import Engines
 from infra.cli import add_arguments, screens
 from infra.cli.screens import steps_by_hand
+from infra.deploy.cleanup import end_tunnels
 from infra.deploy.cloud import Cloud, CloudFailed
-from infra.deploy.emptying import end_tunnels
 from infra.deploy.journal import Shelf
 from infra.deploy.preflight import CHECKS, Ground
 from infra.deploy.run import Verdict
 from infra.deploy.source import Source
 from infra.environments import Environment
 from infra.names import Names
-from infra.screens.acquaintance import Heard, NotThere, acquaint, before_founding, hear
+from infra.screens.identity import Heard, NotThere, acquaint, before_founding, hear
 from infra.screens.tunnel import (
     PLUGIN,
     Forwarding,

@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-from engine.aws.metrics_publisher import HEARTBEAT_KEY
+from engine.core.aws.metrics_publisher import HEARTBEAT_KEY
 from infra.names import STREAM_PORT
 from tests.aws.conftest import OPERATORS
 from tests.aws.test_templates import listed, one, resources, statements, template

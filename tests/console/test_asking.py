@@ -6,10 +6,10 @@ from datetime import UTC
 from pathlib import Path
 
 from controlroom.console.app import ConsoleApp
-from engine.answering.asking import answers
+from engine.incidents.ask.flow import answers
 from tests import story
 from tests.console.test_console import Stage, press, whole_screen
-from tests.unit.postmortem.clerk import mended, write_down
+from tests.unit.incidents.postmortem.clerk import mended, write_down
 from tests.until import until
 
 

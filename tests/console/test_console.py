@@ -16,17 +16,12 @@ from controlroom.console.app import ConsoleApp, Leave
 from controlroom.console.modals import Details, NoteInput, Question
 from controlroom.console.panel import Panel
 from controlroom.shared.recording_player import Replayed
-from engine.cluster import genesis as constitution
-from engine.cluster.genesis import Genesis, Member
-from engine.codec import NO_DIGEST, decode
-from engine.paths import RunPaths
-from engine.signing import Domain, Ed25519Signer, Ed25519Verifier
-from engine.stream.hub import Hub, open_hub
-from engine.stream.recording import Frame, Recording
-from engine.stream.runs import Place
-from engine.stream.state import ScreenState
-from engine.stream.wire import Command, Reply
-from engine.vocabulary import (
+from engine.consensus.cluster import genesis as constitution
+from engine.consensus.cluster.genesis import Genesis, Member
+from engine.core.codec import NO_DIGEST, decode
+from engine.core.paths import RunPaths
+from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
+from engine.core.types import (
     Acknowledged,
     AgentId,
     Approved,
@@ -41,6 +36,11 @@ from engine.vocabulary import (
     TakenOver,
     Thawed,
 )
+from engine.stream.hub import Hub, open_hub
+from engine.stream.local_instances import Place
+from engine.stream.recording import Frame, Recording
+from engine.stream.state import ScreenState
+from engine.stream.wire import Command, Reply
 from tests import story
 from tests.until import until
 

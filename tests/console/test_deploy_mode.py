@@ -12,12 +12,12 @@ from controlroom.console.deploy_screen import DeployScreen
 from controlroom.console.modals import NameInput, Question
 from controlroom.console.panel import Panel
 from controlroom.shared.deploys import why_not, why_void
-from engine.cluster.genesis import Genesis
-from engine.cluster.genesis import read as read_genesis
-from engine.codec import Malformed
-from engine.signing import Ed25519Verifier
-from engine.stream.deploying import DeployOrder, DeployVerb
-from engine.stream.orders import OrderIntake
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.genesis import read as read_genesis
+from engine.core.codec import Malformed
+from engine.core.signing import Ed25519Verifier
+from engine.stream.deploy_commands import DeployOrder, DeployVerb
+from engine.stream.direct_commands import OrderIntake
 from engine.stream.state import DeployRow, Health, ScreenState
 from engine.stream.wire import Command, Reply
 from tests import story

@@ -13,11 +13,11 @@ from controlroom.shared.drills import (
     seed_of,
     why_not,
 )
-from engine.cluster.genesis import read as read_genesis
-from engine.codec import Malformed
-from engine.signing import Ed25519Verifier
-from engine.stream.drilling import DrillOrder
-from engine.stream.orders import OrderIntake
+from engine.consensus.cluster.genesis import read as read_genesis
+from engine.core.codec import Malformed
+from engine.core.signing import Ed25519Verifier
+from engine.stream.direct_commands import OrderIntake
+from engine.stream.drill_commands import DrillOrder
 from engine.stream.state import DrillRow, ScreenState
 from engine.stream.wire import Command, Reply
 from tests import story

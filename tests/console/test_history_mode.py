@@ -10,14 +10,14 @@ from msgspec.structs import replace
 
 from controlroom.console.app import ConsoleApp
 from controlroom.console.history_screen import HistoryScreen
-from controlroom.console.past_screen import PastScreen
+from controlroom.console.replay_screen import PastScreen
 from controlroom.shared.playback import Playback
-from engine.postmortem.past import Past
+from engine.incidents.postmortem.history import Past
 from engine.stream.recording import Frame, Recording
 from engine.stream.state import ScreenState
 from tests import story
 from tests.console.test_console import Stage, press, whole_screen
-from tests.unit.postmortem.clerk import mended, passing, write_down
+from tests.unit.incidents.postmortem.clerk import mended, passing, write_down
 from tests.until import until
 
 SECOND = 1_000_000_000

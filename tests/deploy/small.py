@@ -13,11 +13,11 @@ from botocore.exceptions import ClientError
 
 from infra.deploy.cdk import Cdk
 from infra.deploy.cloud import Cloud
-from infra.deploy.conductor import Conductor, Desired
-from infra.deploy.good import Good
 from infra.deploy.journal import Progress, Shelf
+from infra.deploy.known_good import Good
 from infra.deploy.plan import Plan
 from infra.deploy.run import Approved, Finding, Kind, Run, Stopped, Verdict
+from infra.deploy.runner import Conductor, Desired
 from infra.deploy.source import Source
 from infra.deploy.steps import Script, Steps
 from infra.environments import Environment, environment

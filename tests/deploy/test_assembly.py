@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from infra.deploy.assembly import (
     GoodRecord,
     build_of,
@@ -21,7 +21,7 @@ from infra.deploy.assembly import (
     stacks_of,
     template_of,
 )
-from infra.deploy.health.pace import compared
+from infra.deploy.health.latency import compared
 from infra.deploy.health.suite import Unwell
 from infra.deploy.run import Verdict
 from infra.deploy.source import source_of

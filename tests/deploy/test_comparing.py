@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from infra.deploy.comparing import changes_between
 from infra.deploy.plan import Change
+from infra.deploy.template_diff import changes_between
 
 TABLE = "AWS::DynamoDB::Table"
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.stream.deploying import DeployOrder, DeployVerb
+from engine.core.types import AuthorId, Digest
+from engine.stream.deploy_commands import DeployOrder, DeployVerb
 from engine.stream.state import Health
-from engine.vocabulary import AuthorId, Digest
 from infra.deploy.deployer import LocalDeployer
 from infra.deploy.journal import Line, Progress, Shelf, write_whole
 from infra.deploy.local_lock import Holder, local_lock
@@ -189,7 +189,7 @@ import sys
 from pathlib import Path
 from infra.deploy.deployer import Desk
 from tests.deploy.test_desk import order
-from engine.stream.deploying import DeployVerb
+from engine.stream.deploy_commands import DeployVerb
 assert asyncio.run(Desk(Path(sys.argv[1])).order(order(DeployVerb.HEALTH))) == ""
 os.kill(os.getpid(), signal.SIGKILL)
 """

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from infra.deploy.journal import Line, Progress, RunFolder, Shelf
 from infra.deploy.local_lock import Held, Holder, holder_of, local_lock
 from infra.deploy.run import Began, Kind, Phase, Preflighted, Run, Synthesised

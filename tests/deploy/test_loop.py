@@ -12,7 +12,7 @@ import pytest
 from infra.deploy.journal import Shelf
 from infra.deploy.run import Finding, Phase, Verdict
 from infra.localaws import find_local_aws
-from lab.bench.aws.loop import run_loop
+from lab.bench.aws.deploy_cycle import run_loop
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(900)]
 

@@ -10,28 +10,28 @@ from dataclasses import replace
 import pytest
 
 from chaos.drill.observation import LedgerTail
-from engine.clock import SystemClock
-from engine.codec import Malformed
-from engine.council import Council
+from engine.consensus.state_machine import Council
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
 from engine.stream.commands import Operator
 from engine.stream.connection import LinkEvent, Received
 from engine.stream.link import Link
-from engine.stream.runs import target_of
+from engine.stream.local_instances import target_of
 from infra.cli.pausing import Pauser, held_still
 from infra.deploy.cdk import Cdk
 from infra.deploy.cloud import Cloud
-from infra.deploy.conductor import Conductor, Desired
+from infra.deploy.context import Standing, what_stands
 from infra.deploy.cost import SERVICE
-from infra.deploy.ground import Standing, what_stands
 from infra.deploy.health.agents import agent_smoke
 from infra.deploy.health.suite import Sight
 from infra.deploy.health.swarm import run_in, swarm_in_tasks
 from infra.deploy.health.tasks import describe_services, wanted_tasks
 from infra.deploy.journal import Line, Progress, Shelf
 from infra.deploy.local_lock import Held
+from infra.deploy.pause_plan import Rest, rest_of
 from infra.deploy.planning import compare
-from infra.deploy.rest import Rest, rest_of
 from infra.deploy.run import Began, Finding, Kind, Phase, Preflighted, Verdict
+from infra.deploy.runner import Conductor, Desired
 from infra.deploy.source import Source
 from infra.deploy.steps import Script, Steps
 from infra.environments import environment

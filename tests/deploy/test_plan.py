@@ -7,10 +7,10 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from infra.deploy.cost import standing_usd
+from infra.deploy.formatting import plan_lines
 from infra.deploy.hazards import cost_of, hazards_of, settings_in_vain
 from infra.deploy.permissions import broadened
 from infra.deploy.plan import Change, Cost, Hazard, Level, Plan, StackPlan, changes_of, digest
-from infra.deploy.telling import plan_lines
 from infra.environments import Owner
 
 FREE = Cost(0.0, 0.0, 100.0, ())

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from infra.app import synthesise
 from infra.deploy.assembly import stacks_of, template_of
 from infra.deploy.cost import parts_of
-from infra.deploy.rest import Rest, pause_steps, rest_of, without_gateways, workloads_of
+from infra.deploy.pause_plan import Rest, pause_steps, rest_of, without_gateways, workloads_of
 from infra.environments import Owner, environment
 
 DEV = {"dev": Owner(account="111122223333", region="us-west-2", repository="example/it")}

@@ -3,7 +3,15 @@
 import pytest
 
 from infra.deploy.progress import ResourceEvent, StackProgress, left_s
-from infra.deploy.stacks import Judgement, StackFact, Way, judge, removable, startable, way_out
+from infra.deploy.stack_status import (
+    Judgement,
+    StackFact,
+    Way,
+    judge,
+    removable,
+    startable,
+    way_out,
+)
 
 
 @pytest.mark.parametrize(

@@ -9,10 +9,10 @@ from typing import Any, cast
 
 import pytest
 
-from engine.paths import RunPaths
+from engine.core.net.token import load_or_create_token
+from engine.core.paths import RunPaths
 from engine.stream.link import NotFound
-from engine.stream.runs import register, target_of
-from engine.stream.token import load_or_create_token
+from engine.stream.local_instances import register, target_of
 from infra.deploy.health.suite import Check, Seen, Sight, Unwell, run_checks
 from infra.deploy.health.swarm import run_in
 from infra.deploy.run import Verdict

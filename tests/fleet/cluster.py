@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from engine.process.parent_watch import dying_with
+from engine.core.process.parent_watch import dying_with
 from tests.fleet.commands import by_hand
 from tests.processes import naming, read
 from tests.until import Patience

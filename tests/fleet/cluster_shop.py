@@ -7,7 +7,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from engine.process.parent_watch import dying_with
+from engine.core.process.parent_watch import dying_with
 from tests.fleet.cluster import Cluster, Thing, container, readiness, workload
 from tests.fleet.commands import by_hand, command, environment
 from tests.until import Patience

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from engine.paths import RunPaths
+from engine.core.paths import RunPaths
 from tests.processes import alive, descendants, naming
 from tests.until import Patience
 

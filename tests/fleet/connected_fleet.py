@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from engine.process.parent_watch import dying_with
+from engine.core.process.parent_watch import dying_with
 from tests.fleet.commands import by_hand, environment
 from tests.fleet.own_fleet import CONTROL, free_ports
 

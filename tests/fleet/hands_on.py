@@ -4,16 +4,16 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from engine.actuator.dial_executor import Turner
-from engine.actuator.local_executor import LocalExecutor
-from engine.clock import SystemClock
-from engine.cluster.fleet_manifest import ServiceStatus
-from engine.ports import ActionKey, Report
-from engine.resources.action_marks import Memory
-from engine.resources.bindings import LocalBinding
-from engine.resources.reader import Reader
-from engine.resources.settling import Settling
-from engine.vocabulary import Action, Deploy, Generation, RestartService, RollBack, ServiceName
+from engine.consensus.cluster.fleet_manifest import ServiceStatus
+from engine.core.clock import SystemClock
+from engine.core.interfaces import ActionKey, Report
+from engine.core.types import Action, Deploy, Generation, RestartService, RollBack, ServiceName
+from engine.remediation.actuator.local_executor import LocalExecutor
+from engine.remediation.actuator.parameter_executor import Turner
+from engine.remediation.resources.bindings import LocalBinding
+from engine.remediation.resources.executor_store import Memory
+from engine.remediation.resources.reader import Reader
+from engine.remediation.resources.settling import Settling
 
 
 class Hands:

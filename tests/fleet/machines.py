@@ -12,15 +12,15 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from engine.bus.nats import NatsBus
-from engine.bus.nkey import BusKey
-from engine.cluster.founding import swarm_of
-from engine.codec import decode
-from engine.ledger.sqlite import LedgerDamaged, open_ledger
-from engine.paths import RunPaths
-from engine.process.parent_watch import dying_with
+from engine.consensus.bus.nats import NatsBus
+from engine.consensus.bus.nkey import BusKey
+from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.ledger.sqlite import LedgerDamaged, open_ledger
+from engine.core.codec import decode
+from engine.core.paths import RunPaths
+from engine.core.process.parent_watch import dying_with
+from engine.core.types import IncidentKey, Signed, Submission
 from engine.stream.commands import Operator
-from engine.vocabulary import IncidentKey, Signed, Submission
 from infra.staging import stage_image
 from tests.fleet.commands import by_hand, environment
 

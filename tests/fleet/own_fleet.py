@@ -17,9 +17,9 @@ from socket import create_server
 
 import aiohttp
 
-from engine.paths import RunPaths
-from engine.process.parent_watch import dying_with
-from lab.evaluation.truth import Said, read_lines
+from engine.core.paths import RunPaths
+from engine.core.process.parent_watch import dying_with
+from lab.evaluation.ground_truth import Said, read_lines
 from tests.fleet.commands import by_hand, command, environment
 
 AGENTS = 5

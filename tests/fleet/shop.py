@@ -19,15 +19,15 @@ from chaos.fleet.fault_requests import (
 )
 from chaos.fleet.load import LoadSecond
 from chaos.fleet.order_integrity import Integrity
-from engine.actuator.fleet_executor import FleetExecutor
-from engine.cluster.fleet_manifest import (
+from engine.consensus.cluster.fleet_manifest import (
     Endpoints,
     FleetStatus,
     ServiceStatus,
     read_endpoints,
 )
-from engine.paths import RunPaths
-from engine.vocabulary import Generation
+from engine.core.paths import RunPaths
+from engine.core.types import Generation
+from engine.remediation.actuator.fleet_executor import FleetExecutor
 from tests.processes import descendants
 from tests.until import Patience
 

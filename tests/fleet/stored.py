@@ -10,8 +10,8 @@ import tarfile
 import urllib.request
 from pathlib import Path
 
-from engine.paths import RunPaths
-from engine.process.parent_watch import dying_with
+from engine.core.paths import RunPaths
+from engine.core.process.parent_watch import dying_with
 from tests.fleet.commands import ROOT, by_hand, environment
 from tests.fleet.own_fleet import free_ports
 

@@ -6,18 +6,18 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from engine.bus import server
-from engine.bus.nats import NatsBus
-from engine.clock import SystemClock
-from engine.cluster.catalogues import NEWEST
-from engine.cluster.genesis import Genesis, Member
-from engine.codec import NO_DIGEST
+from engine.consensus.bus import server
+from engine.consensus.bus.nats import NatsBus
 from engine.consensus.client import Submitter
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.consensus.cluster.genesis import Genesis, Member
+from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.runtime import ReplicaRuntime
-from engine.ledger.sqlite import SqliteLedger
-from engine.paths import RunPaths
-from engine.signing import Ed25519Signer, Ed25519Verifier
-from engine.vocabulary import AgentId, AuthorId, Entry, Role, TraceEvent
+from engine.core.clock import SystemClock
+from engine.core.codec import NO_DIGEST
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Signer, Ed25519Verifier
+from engine.core.types import AgentId, AuthorId, Entry, Role, TraceEvent
 
 OPERATOR = AuthorId("operator")
 

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.codec import Malformed
-from engine.teller.asking import Asking
-from tests.unit.postmortem.clerk import mended, write_down
+from engine.core.codec import Malformed
+from engine.notify.ask_subprocess import Asking
+from tests.unit.incidents.postmortem.clerk import mended, write_down
 
 pytestmark = pytest.mark.fleet
 

@@ -11,11 +11,11 @@ import pytest
 from mcp import Client, StdioServerParameters
 from mcp.client.stdio import stdio_client
 
-from engine.mcp.foreign import ask_all
-from engine.mcp.settings import Case, ForeignServer
-from engine.process.supervisor import end
+from engine.core.process.supervisor import end
+from engine.llm.mcp.external_tools import ask_all
+from engine.llm.mcp.settings import Case, ForeignServer
 from main import VERSION
-from tests.unit.postmortem.clerk import mended, write_down
+from tests.unit.incidents.postmortem.clerk import mended, write_down
 
 pytestmark = pytest.mark.fleet
 ROOT = Path(__file__).resolve().parents[2]

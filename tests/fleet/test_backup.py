@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.run_folder.contents import uses
-from engine.run_folder.snapshot import files_below
+from engine.server.data_dir.contents import uses
+from engine.server.data_dir.snapshot import files_below
 from tests.fleet.commands import by_hand
 from tests.fleet.stored import FORMATS, GoingOn, run, unpacked
 

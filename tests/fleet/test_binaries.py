@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from engine.cli.doctor import Status, examine
-from engine.process import server_binaries
+from engine.core.process import server_binaries
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 pytestmark = pytest.mark.fleet

@@ -12,18 +12,18 @@ import aiohttp
 import pytest
 
 import main
-from engine.answering import others
-from engine.answering.asking import answers
-from engine.clock import SystemClock
-from engine.paths import RunPaths
-from engine.scribe.budget import Accounts
-from engine.scribe.offers import models_in, offers_of
-from engine.scribe.request_socket import serve_requests
-from engine.scribe.settings import Models, Most
-from engine.scribe.writer import Writer
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.incidents.ask import external_context as others
+from engine.incidents.ask.flow import answers
+from engine.llm.budget import Accounts
+from engine.llm.model_selection import models_in, offers_of
+from engine.llm.request_socket import serve_requests
+from engine.llm.router import Writer
+from engine.llm.settings import Models, Most
 from tests.court import SHOP
 from tests.model_server import EVIDENCE, ModelServer, answer, open_model_server
-from tests.unit.postmortem.clerk import mended, write_down
+from tests.unit.incidents.postmortem.clerk import mended, write_down
 
 pytestmark = pytest.mark.fleet
 FOREIGN = [sys.executable, str(Path(__file__).with_name("foreign_server.py"))]

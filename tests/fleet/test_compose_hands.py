@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.resources.bindings import Compose
-from engine.vocabulary import Adjust, Knob, OutcomeKind, ServiceName
+from engine.core.types import Adjust, Knob, OutcomeKind, ServiceName
+from engine.remediation.resources.bindings import Compose
 from tests.fleet.docker_machine import (
     DockerMachine,
     compose_tool,

@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.asking import Asking
-from engine.cli.order import have_ordered
-from engine.cluster.certificate import plan_digest
-from engine.council import Council, Incident, IncidentStatus
-from engine.ledger.replay import Replay
-from engine.paths import RunPaths
-from engine.service.replay import founding_beside, read_stamped
-from engine.settings import read_settings
-from engine.signing import Ed25519Verifier
-from engine.vocabulary import Approved, CommandId
+from engine.cli.operator_client import Asking
+from engine.cli.submit import have_ordered
+from engine.config.loader import read_settings
+from engine.consensus.cluster.certificate import plan_digest
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.state_machine import Council, Incident, IncidentStatus
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import Approved, CommandId
+from engine.incidents.replay import founding_beside, read_stamped
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.connected_fleet import PASSWORD, ConnectedFleet
 

@@ -8,13 +8,13 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
-from engine.bus.nats import NatsBus, read_credential
+from engine.consensus.bus.nats import NatsBus, read_credential
 from engine.consensus.client import Submitter
 from engine.consensus.evidence import BAD_NEW_VIEW, MOST_ORDERED_BYTES
-from engine.ledger.follower import LedgerFollower
-from engine.ledger.sqlite import SqliteLedger
-from engine.ledger.verify import verify_ledger
-from engine.vocabulary import CommandId, Convicted, Frozen
+from engine.consensus.ledger.follower import LedgerFollower
+from engine.consensus.ledger.sqlite import SqliteLedger
+from engine.consensus.ledger.verify import verify_ledger
+from engine.core.types import CommandId, Convicted, Frozen
 from tests.fleet.swarm import Swarm, swarm
 from tests.until import until
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.life import State
-from engine.orchestrators.look import Unreadable
-from engine.resources.bindings import Docker
-from engine.resources.sources import look_at
-from engine.vocabulary import OutcomeKind, RestartService, ServiceName
+from engine.core.lifecycle import State
+from engine.core.types import OutcomeKind, RestartService, ServiceName
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.resources.bindings import Docker
+from engine.remediation.resources.sources import look_at
 from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine
 from tests.fleet.hands_on import Hands, hands_on, key
 from tests.until import until

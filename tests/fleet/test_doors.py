@@ -12,9 +12,9 @@ import aiohttp
 import pytest
 from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_server
 
-from engine.clock import SystemClock
-from engine.stream.access import Listen
-from engine.stream.token import load_or_create_token
+from engine.core.clock import SystemClock
+from engine.core.net.access import Listen
+from engine.core.net.token import load_or_create_token
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.listener import open_doors
 from engine.telemetry.adapters.prometheus_api import PrometheusQueries, Query, Server

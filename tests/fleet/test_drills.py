@@ -17,14 +17,14 @@ import pytest
 
 from chaos.drill.measurement import RunRecord
 from engine.cli.verify import Failed, verify
-from engine.cluster import genesis as genesis_file
-from engine.cluster.genesis import Genesis
-from engine.codec import Malformed
+from engine.consensus.cluster import genesis as genesis_file
+from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.commit_certificate import Seal
-from engine.ledger.export import Export, write_export
-from engine.ledger.reading import read_any
-from engine.signing import Ed25519Signer
-from engine.vocabulary import Entry
+from engine.consensus.ledger.export import Export, write_export
+from engine.consensus.ledger.reading import read_any
+from engine.core.codec import Malformed
+from engine.core.signing import Ed25519Signer
+from engine.core.types import Entry
 from tests.fleet.commands import ROOT, command, environment
 from tests.in_process import run_main
 from tests.processes import descendants, naming, read

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.cluster import genesis
-from engine.signing import Ed25519Signer
-from engine.stream.remembered import Engines, Known
-from engine.vocabulary import AuthorId
+from engine.consensus.cluster import genesis
+from engine.core.signing import Ed25519Signer
+from engine.core.types import AuthorId
+from engine.stream.saved_engines import Engines, Known
 from tests.fleet.commands import command, environment
 from tests.fleet.machines import Machines
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.process.parent_watch import dying_with
+from engine.core.process.parent_watch import dying_with
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.own_fleet import CONTROL
 from tests.fleet.test_places import SERVES, SUPERVISORD

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from controlroom.console.app import ConsoleApp
-from controlroom.shared.orders import can_answer
-from engine.run_folder.contents import kind_of
-from engine.stream.afar import afar_named
-from engine.stream.remembered import Engines
+from controlroom.shared.command_rules import can_answer
+from engine.server.data_dir.contents import kind_of
+from engine.stream.remote import afar_named
+from engine.stream.saved_engines import Engines
 from tests.fleet.commands import command, environment
 from tests.fleet.own_fleet import OwnFleet, free_ports
 from tests.until import until

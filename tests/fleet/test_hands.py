@@ -14,18 +14,12 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from engine.actuator.local_executor import LocalExecutor
-from engine.actuator.status_socket import serve_status_socket
 from engine.cli.doctor_settings import examine_settings
 from engine.cli.finding import Status
-from engine.clock import SystemClock
-from engine.cluster.fleet_manifest import ServiceStatus
-from engine.ports import ActionKey
-from engine.resources.action_marks import Memory
-from engine.resources.bindings import Command, LocalBinding, Supervisord
-from engine.resources.reader import Reader
-from engine.telemetry.adapters.local_status import ask_status
-from engine.vocabulary import (
+from engine.consensus.cluster.fleet_manifest import ServiceStatus
+from engine.core.clock import SystemClock
+from engine.core.interfaces import ActionKey
+from engine.core.types import (
     Deploy,
     Generation,
     OutcomeKind,
@@ -33,6 +27,12 @@ from engine.vocabulary import (
     RollBack,
     ServiceName,
 )
+from engine.remediation.actuator.local_executor import LocalExecutor
+from engine.remediation.actuator.status_socket import serve_status_socket
+from engine.remediation.resources.bindings import Command, LocalBinding, Supervisord
+from engine.remediation.resources.executor_store import Memory
+from engine.remediation.resources.reader import Reader
+from engine.telemetry.adapters.local_status import ask_status
 from tests.until import until
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(60)]

@@ -26,8 +26,8 @@ release = "1"
 resource = { type = "systemd", unit = "web.service" }
 """
 KEEP = (
-    "from pathlib import Path; from engine.cli.keep_by_systemd import keep;"
-    "from engine.cli.questions import Questions;"
+    "from pathlib import Path; from engine.cli.install_systemd import keep;"
+    "from engine.cli.prompts import Questions;"
     "raise SystemExit(keep(Path('/srv/ops/kept.toml'), Questions(take_defaults=True)))"
 )
 HOME = "/srv/ops"

@@ -9,7 +9,7 @@ import random
 import pytest
 
 from chaos.drill.kill_matrix import cell_line, cells_for, play_all
-from chaos.drill.kill_moments import Moment
+from chaos.drill.kill_phases import Moment
 
 pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(1200)]
 

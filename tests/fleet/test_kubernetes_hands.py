@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 import structlog
 
-from engine.cluster.dials import Dial
-from engine.orchestrators.kubernetes import change as kubernetes
-from engine.orchestrators.kubernetes import read
-from engine.orchestrators.look import Unreadable
-from engine.resources.bindings import Kubernetes
-from engine.resources.sources import look_at
-from engine.vocabulary import Adjust, Knob, OutcomeKind, RestartService, ServiceName
+from engine.consensus.cluster.runtime_parameters import Dial
+from engine.core.types import Adjust, Knob, OutcomeKind, RestartService, ServiceName
+from engine.remediation.orchestrators.kubernetes import change as kubernetes
+from engine.remediation.orchestrators.kubernetes import read
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.resources.bindings import Kubernetes
+from engine.remediation.resources.sources import look_at
 from tests.fleet.hands_on import Hands, hands_on, key
 from tests.fleet.kubernetes_double import Cluster, serving
 from tests.until import until

@@ -18,16 +18,16 @@ from chaos.drill.environment import prepare
 from chaos.drill.experiments import draw
 from chaos.faults.fault import KillService
 from chaos.fleet.fault_requests import Inject
-from engine.clock import SystemClock
-from engine.cluster.policy import Automation, Rules
-from engine.process.supervisor import read_states
-from engine.stream import runs
+from engine.consensus.cluster.policy import Automation, Rules
+from engine.core.clock import SystemClock
+from engine.core.process.supervisor import read_states
+from engine.core.types import Policy
+from engine.stream import local_instances as runs
 from engine.stream.commands import Operator, Shown
 from engine.stream.connection import Answered, LinkEvent, Received
 from engine.stream.link import Link
 from engine.stream.state import IncidentRow, ScreenState
 from engine.stream.wire import Command, Reply
-from engine.vocabulary import Policy
 from tests.fleet.commands import ROOT, command, environment
 from tests.fleet.shop import MANIFEST, RunningShop
 from tests.until import until

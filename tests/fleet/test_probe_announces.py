@@ -8,11 +8,11 @@ import msgspec
 import pytest
 
 from chaos.fleet.announce import Announcer
-from engine.cluster import genesis as genesis_file
-from engine.cluster.genesis import PROBE
-from engine.codec import decode
-from engine.signing import Ed25519Signer
-from engine.vocabulary import Operation, Probed, Signed, Submission
+from engine.consensus.cluster import genesis as genesis_file
+from engine.consensus.cluster.genesis import PROBE
+from engine.core.codec import decode
+from engine.core.signing import Ed25519Signer
+from engine.core.types import Operation, Probed, Signed, Submission
 from tests.fleet.swarm import Swarm
 from tests.until import until
 

@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 import structlog
 
-from engine.clock import SystemClock
-from engine.orchestrators.kubernetes.logs import follow
-from engine.orchestrators.kubernetes.rights import role_for
-from engine.orchestrators.right import ACCOUNT
-from engine.resources.bindings import Kubernetes
+from engine.core.clock import SystemClock
+from engine.core.types import OutcomeKind
+from engine.remediation.orchestrators.kubernetes.logs import follow
+from engine.remediation.orchestrators.kubernetes.rights import role_for
+from engine.remediation.orchestrators.permission import ACCOUNT
+from engine.remediation.resources.bindings import Kubernetes
 from engine.telemetry.log_commands import CommandLog
-from engine.vocabulary import OutcomeKind
 from tests.fleet import cluster as clusters
 from tests.fleet.cluster import Cluster, container, readiness, running_cluster, workload
 from tests.fleet.cluster_shop import ClusterShop

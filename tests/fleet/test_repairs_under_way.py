@@ -5,8 +5,8 @@ import secrets
 
 import pytest
 
-from engine.ports import ActionKey
-from engine.vocabulary import OutcomeKind, RestartService, ServiceName
+from engine.core.interfaces import ActionKey
+from engine.core.types import OutcomeKind, RestartService, ServiceName
 from tests.fleet.shop import RunningShop
 from tests.processes import alive
 from tests.until import until

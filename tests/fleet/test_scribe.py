@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.paths import RunPaths, socket_name
-from engine.process.supervisor import read_states
+from engine.core.paths import RunPaths, socket_name
+from engine.core.process.supervisor import read_states
 from tests.fleet.commands import command, environment
 from tests.model_server import open_model_server
 from tests.until import until

@@ -17,12 +17,12 @@ from chaos.fleet.fault_requests import FaultSocketClient, Inject, Undo
 from engine.agents.detection import WARM_UP_MS, alarmed, anomalies, recovered
 from engine.agents.diagnosis import rank
 from engine.agents.repair_planning import plan
-from engine.clock import SystemClock
-from engine.cluster.fleet_manifest import Manifest, read_endpoints, read_manifest
-from engine.paths import RunPaths
+from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints, read_manifest
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.core.types import FaultKind, RestartService
 from engine.telemetry.collector import Collector
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import FaultKind, RestartService
 
 FLEET = Path(__file__).parents[2] / "assets/fleets/shop.toml"
 UP_WITHIN_S = 60.0

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.bus.nats import NatsBus
-from engine.bus.nkey import BusKey
+from engine.consensus.bus.nats import NatsBus
+from engine.consensus.bus.nkey import BusKey
 from tests.fleet.commands import ROOT, command
 from tests.fleet.machines import DOOR, Machines
 from tests.until import until

@@ -15,7 +15,7 @@ import pytest
 
 from chaos.faults.fault import DeployRelease, KillService
 from chaos.faults.undo import State, UndoEntry, ledger_path, newest
-from chaos.fleet.ask import ask
+from chaos.fleet.direct_http import ask
 from chaos.fleet.fault_requests import (
     AskEffect,
     DrillAnswer,
@@ -26,11 +26,9 @@ from chaos.fleet.fault_requests import (
     Undo,
 )
 from chaos.fleet.repair_socket import JournalLine, RepairJournal
-from engine.actuator.fleet_executor import FleetExecutor, exchange
-from engine.clock import SystemClock
-from engine.ports import ActionKey
-from engine.telemetry.span_intake import serve_span_intake
-from engine.vocabulary import (
+from engine.core.clock import SystemClock
+from engine.core.interfaces import ActionKey
+from engine.core.types import (
     Deploy,
     Generation,
     OutcomeKind,
@@ -38,6 +36,8 @@ from engine.vocabulary import (
     RollBack,
     ServiceName,
 )
+from engine.remediation.actuator.fleet_executor import FleetExecutor, exchange
+from engine.telemetry.span_intake import serve_span_intake
 from tests.fleet.shop import ROOT, UP_WITHIN_S, RunningShop, eventually
 from tests.processes import alive
 from tests.unit.chaos.drilled import BAD_RELEASES
@@ -342,7 +342,7 @@ async def test_no_acknowledged_order_is_lost_when_something_is_killed_under_load
 async def test_the_probe_sees_a_kill_within_two_seconds_and_green_again_after_it(
     shop: RunningShop,
 ) -> None:
-    from chaos.fleet.judge import Second, read_probe_log
+    from chaos.fleet.slo_evaluation import Second, read_probe_log
 
     def seconds() -> list[Second]:
         return read_probe_log(shop.paths.probe_log.read_bytes())

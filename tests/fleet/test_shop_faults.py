@@ -3,11 +3,11 @@
 import msgspec
 import pytest
 
-from chaos.drill.machine import missing
+from chaos.drill.requirements import missing
 from chaos.faults.fault import Effect, FillDisk, HangService, OneFault, Part, Several, SpoilLink
 from chaos.faults.toxics import Toxic
 from chaos.fleet.fault_requests import AskEffect, Inject, Undo
-from chaos.fleet.judge import read_probe_log
+from chaos.fleet.slo_evaluation import read_probe_log
 from tests.fleet.shop import RunningShop, eventually
 
 pytestmark = pytest.mark.fleet

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.cluster.catalogues import NEWEST
+from engine.consensus.cluster.catalogues import NEWEST
 from tests.fleet.commands import by_hand
 from tests.fleet.stored import FORMATS, GoingOn, asked, copy_of_the_program, run, unpacked
 

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from engine.life import State
-from engine.orchestrators.look import Unreadable
-from engine.resources.bindings import Systemd
-from engine.resources.rights import polkit_rule
-from engine.resources.sources import look_at
-from engine.vocabulary import OutcomeKind, RestartService, ServiceName
+from engine.core.lifecycle import State
+from engine.core.types import OutcomeKind, RestartService, ServiceName
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.resources.bindings import Systemd
+from engine.remediation.resources.permissions import polkit_rule
+from engine.remediation.resources.sources import look_at
 from tests.fleet.hands_on import Hands, hands_on, key
 from tests.fleet.namespaces import what_is_missing
 from tests.fleet.systemd_machine import SystemdMachine, systemd_machine
@@ -220,7 +220,7 @@ async def test_where_systemd_refuses_sudo_may_allow_it(
     sudo.write_text(SUDO.format(unit=WEB, tools=machine.tools))
     sudo.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")
-    monkeypatch.setattr("engine.orchestrators.systemd.change.os.geteuid", lambda: 1)
+    monkeypatch.setattr("engine.remediation.orchestrators.systemd.change.os.geteuid", lambda: 1)
     with hands_on(tmp_path, {"web": Systemd(WEB)}) as hands:
         first = await hands.run("web")
         report = await hands.restart("web")

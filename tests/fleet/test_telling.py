@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.ledger.sqlite import open_ledger
-from engine.paths import RunPaths
-from engine.process.instance_lock import holder_of
-from engine.process.supervisor import read_states
-from engine.teller.own_alarms import NO_ENGINE
+from engine.consensus.ledger.sqlite import open_ledger
+from engine.core.paths import RunPaths
+from engine.core.process.instance_lock import holder_of
+from engine.core.process.supervisor import read_states
+from engine.notify.self_monitoring import NO_ENGINE
 from tests.fleet.commands import command, environment
 from tests.receivers.office import Office, open_office
 from tests.until import until

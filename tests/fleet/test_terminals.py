@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.paths import RunPaths
-from engine.process.instance_lock import holder_of
+from engine.core.paths import RunPaths
+from engine.core.process.instance_lock import holder_of
 from tests.fleet.commands import ROOT, by_hand, command, environment
 from tests.processes import alive
 

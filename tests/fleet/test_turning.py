@@ -7,8 +7,8 @@ import pytest
 from chaos.faults.fault import Configure, Fault, FillCache, HangOne, HoldLock, SpoilLink
 from chaos.faults.toxics import Toxic
 from chaos.fleet.fault_requests import AskEffect, Inject
-from engine.ports import ActionKey
-from engine.vocabulary import Adjust, EndSession, Knob, OutcomeKind, Repair, ServiceName
+from engine.core.interfaces import ActionKey
+from engine.core.types import Adjust, EndSession, Knob, OutcomeKind, Repair, ServiceName
 from tests.fleet.shop import RunningShop, eventually
 
 pytestmark = pytest.mark.fleet

@@ -13,12 +13,12 @@ from pathlib import Path
 
 import pytest
 
-from engine.actuator.freeze_socket import knock
-from engine.bus.nats import NatsBus
-from engine.codec import Malformed, decode
-from engine.paths import RunPaths
-from engine.process.supervisor import read_states
-from engine.vocabulary import AgentId, AuthorId, Vitals
+from engine.consensus.bus.nats import NatsBus
+from engine.core.codec import Malformed, decode
+from engine.core.paths import RunPaths
+from engine.core.process.supervisor import read_states
+from engine.core.types import AgentId, AuthorId, Vitals
+from engine.remediation.actuator.freeze_socket import knock
 from tests.fleet.commands import ROOT, Up, command
 from tests.fleet.shop import eventually
 from tests.until import until

@@ -40,7 +40,7 @@ class Module(NamedTuple):
     """Which module has it, by which name; by none where it is that module."""
     exported: frozenset[str]
     beside: str
-    """The module whose names this one offers too, see ``engine.former_names.offering``."""
+    """The module whose names this one offers too, see ``engine._compat.import_hook.offering``."""
 
 
 class Program:

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from engine.former_names import present_name
+from engine._compat.import_hook import present_name
 from tests.hygiene.offered import ANYTHING, Program
 
 LIST = Path(__file__).with_name("released_names.txt")

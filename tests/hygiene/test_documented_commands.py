@@ -13,10 +13,10 @@ import msgspec
 import pytest
 
 import main
-from engine.cluster.fleet_manifest import read_manifest
-from engine.cluster.policy import Rules, read_rules, write_rules
-from engine.codec import Malformed
-from engine.settings import read_settings
+from engine.config.loader import read_settings
+from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.consensus.cluster.policy import Rules, read_rules, write_rules
+from engine.core.codec import Malformed
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 SHOP = REPOSITORY / "assets" / "fleets" / "shop.toml"

@@ -8,8 +8,8 @@ from types import ModuleType
 
 import pytest
 
+from engine._compat.import_hook import MOVED, present_name
 from engine._compat.tables import read_rows, renamed_names
-from engine.former_names import MOVED, present_name
 from tests.hygiene.offered import ANYTHING, ROOT, Program
 from tests.hygiene.released import fits, read
 
@@ -22,7 +22,7 @@ REMADE = {
         "chaos.story.Story(*, detected_ns, diagnosed_ns, decided_ns, acted_ns, diagnosis_right, "
         "actions, needless_actions, handed_over)"
     ),
-    "engine.diagnosis.lines.line_reasons(history, *, callees, from_s, to_s)",
+    "engine.analysis.diagnosis.lines.line_reasons(history, *, callees, from_s, to_s)",
 }
 """Calls of the first release that the second took otherwise: nothing can fit both."""
 
@@ -72,7 +72,7 @@ def test_a_call_goes_on_fitting_where_only_optional_arguments_came(
 
 
 def test_what_was_parted_from_a_module_is_offered_under_its_former_name() -> None:
-    module = _imported("engine.resources.kubernetes_messages")
+    module = _imported("engine.remediation.resources.kubernetes_messages")
 
     assert module.quota_in("exceeded quota: small") == "ResourceQuota small"
 
@@ -85,7 +85,7 @@ def _has(module: ModuleType, name: str) -> bool:
 
 def test_every_released_name_gives_the_renamed_object() -> None:
     for module, released, current in read_rows("renamed_names.txt"):
-        if module.startswith(("controlroom.window", "infra.stacks", "infra.blueprint")):
+        if module.startswith(("controlroom.window", "infra.stacks", "infra.cdk_app")):
             continue  # Qt, VTK and the CDK take seconds to import; the first test reads their source.
         home = importlib.import_module(module)
         with pytest.warns(DeprecationWarning, match=current):
@@ -107,7 +107,9 @@ def _imported(module: str) -> ModuleType:
 def test_a_former_name_says_where_the_module_is_now() -> None:
     sys.modules.pop("engine.turns", None)
 
-    with pytest.warns(DeprecationWarning, match="engine.turns is now engine.process.event_loop"):
+    with pytest.warns(
+        DeprecationWarning, match="engine.turns is now engine.core.process.event_loop"
+    ):
         importlib.import_module("engine.turns")
 
 

@@ -22,7 +22,7 @@ def modules_after(statement: str) -> set[str]:
     return {name.partition(".")[0] for name in answer.stdout.split()}
 
 
-@pytest.mark.parametrize("module", ["engine", "engine.vocabulary", "engine.cli", "main"])
+@pytest.mark.parametrize("module", ["engine", "engine.core.types", "engine.cli", "main"])
 def test_import_loads_nothing_heavy(module: str) -> None:
     loaded = modules_after(f"import {module}")
 

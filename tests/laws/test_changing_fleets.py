@@ -6,15 +6,15 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.agents.mind import Mind, Now
-from engine.cluster.fleet_manifest import Manifest, ServiceSpec
-from engine.codec import encode
-from engine.projection.state import Projection
+from engine.agents.planner import Mind, Now
+from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
+from engine.core.codec import encode
+from engine.core.types import Arranged, Opened, ServiceName
+from engine.incidents.views.state import Projection
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Arranged, Opened, ServiceName
 from tests.court import AGENTS, ANOMALY, OPERATOR, Court, signer_of
 from tests.shop_stream import Harm, ShopStream
-from tests.unit.agents.test_mind import Memory
+from tests.unit.agents.test_planner import Memory
 
 replace = msgspec.structs.replace
 

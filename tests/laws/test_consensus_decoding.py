@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.codec import Malformed, decode, encode, opener_of, parts_of
 from engine.consensus.effects import Receive, Submit, Tick, Trace
+from engine.consensus.ledger.export import parse_export
 from engine.consensus.messages import (
     Batches,
     Entries,
@@ -23,8 +23,8 @@ from engine.consensus.messages import (
     encode_packet,
     open_message,
 )
-from engine.ledger.export import parse_export
-from engine.vocabulary import Signed
+from engine.core.codec import Malformed, decode, encode, opener_of, parts_of
+from engine.core.types import Signed
 from lab.simulator.cluster import Cluster
 from lab.simulator.members import OPERATOR
 from tests.unit.consensus.speaking import Speaker

@@ -18,7 +18,6 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from engine.codec import encode
 from engine.consensus.effects import Receive, Submit, Tick
 from engine.consensus.messages import (
     Commit,
@@ -31,8 +30,9 @@ from engine.consensus.messages import (
     encode_packet,
 )
 from engine.consensus.settings import Settings
-from engine.signing import Domain
-from engine.vocabulary import AgentId, Signed
+from engine.core.codec import encode
+from engine.core.signing import Domain
+from engine.core.types import AgentId, Signed
 from lab.simulator.checker import Checker
 from lab.simulator.members import OPERATOR, Members
 from lab.simulator.node import Node

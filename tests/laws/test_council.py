@@ -14,19 +14,19 @@ from typing import Any, NewType, get_args, get_origin, get_type_hints
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.cluster.certificate import (
+from engine.consensus.cluster.certificate import (
     certificate_digest,
     objection_to,
     plan_digest,
     sign_body,
 )
-from engine.cluster.genesis import ACTUATOR, PROBE
-from engine.cluster.policy import Automation, Limits, Rules
-from engine.codec import NO_DIGEST
-from engine.council import Council, Happening, Incident, IncidentStatus
-from engine.council.authority import OFFICE_OF
-from engine.council.planning import action_digest
-from engine.vocabulary import (
+from engine.consensus.cluster.genesis import ACTUATOR, PROBE
+from engine.consensus.cluster.policy import Automation, Limits, Rules
+from engine.consensus.state_machine import Council, Happening, Incident, IncidentStatus
+from engine.consensus.state_machine.authority import OFFICE_OF
+from engine.consensus.state_machine.planning import action_digest
+from engine.core.codec import NO_DIGEST
+from engine.core.types import (
     Acted,
     Approved,
     Assessed,
@@ -324,8 +324,8 @@ def test_liar_alone_gets_no_plan_certified(data: st.DataObject) -> None:
 FOLD_IN_A_PROCESS = """
 import sys
 from pathlib import Path
-from engine.codec import decode
-from engine.vocabulary import Signed, Submission
+from engine.core.codec import decode
+from engine.core.types import Signed, Submission
 from tests.court import Court
 from tests.laws.test_council import MIXED
 court = Court(MIXED, probe=True)

@@ -12,20 +12,20 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.actuator.orders_and_limits import Order
-from engine.cluster import genesis as genesis_file
-from engine.cluster.fleet_manifest import (
+from engine.consensus.cluster import genesis as genesis_file
+from engine.consensus.cluster.fleet_manifest import (
     Endpoints,
     ServiceEndpoints,
     read_endpoints,
     read_manifest,
 )
-from engine.cluster.policy import Rules, read_rules, write_rules
-from engine.codec import MAX_FRAME_BYTES, Malformed, decode, encode
+from engine.consensus.cluster.policy import Rules, read_rules, write_rules
 from engine.consensus.evidence import Evidence
-from engine.ledger.export import lines_of
-from engine.ledger.reading import read_any, read_keys
-from engine.vocabulary import Certificate, Entry, ServiceName, Signed, Submission
+from engine.consensus.ledger.export import lines_of
+from engine.consensus.ledger.reading import read_any, read_keys
+from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
+from engine.core.types import Certificate, Entry, ServiceName, Signed, Submission
+from engine.remediation.actuator.authorization import Order
 from tests.court import AGENTS, SHOP, Court, restart
 
 FUZZ = settings(max_examples=150, deadline=None)

@@ -12,7 +12,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from engine.diagnosis.finding import Finding, find
+from engine.analysis.diagnosis.finding import Finding, find
 from engine.telemetry.history import History
 from engine.telemetry.records import LogRecord, Point, Span
 from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, Record, Trouble, history, records

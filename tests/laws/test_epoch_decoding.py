@@ -5,13 +5,13 @@ from pathlib import Path
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from engine.cluster.agent_generations import read_claim
-from engine.cluster.operator_requests import SuccessorWanted, read_wish, signed_wish
-from engine.cluster.policy import Rules, ordered_rules
-from engine.codec import Malformed, decode, encode
+from engine.consensus.cluster.agent_generations import read_claim
+from engine.consensus.cluster.operator_requests import SuccessorWanted, read_wish, signed_wish
+from engine.consensus.cluster.policy import Rules, ordered_rules
 from engine.consensus.effects import Began
 from engine.consensus.epochs import Kept
-from engine.ledger.charters import read_beginnings
+from engine.consensus.ledger.epoch_file import read_beginnings
+from engine.core.codec import Malformed, decode, encode
 from tests.court import AGENTS, COMMUNICATION, OPERATOR, VERIFIER, Court, signer_of
 
 COURT = Court()

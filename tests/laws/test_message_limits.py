@@ -6,13 +6,15 @@ import msgspec
 import pytest
 
 from chaos.link_proxy.http1 import MAX_HEAD_BYTES, Reader
-from engine import bounded_json
-from engine.bounded_json import MOST_DEPTH, TooMuch
-from engine.codec import Malformed
-from engine.mcp import messages
-from engine.mcp.told import told
-from engine.scribe.forms import read_draft
-from engine.scribe.openai_model import MOST_ANSWER_BYTES
+from engine.core.codec import Malformed
+from engine.core.io import bounded_json
+from engine.core.io.bounded_json import MOST_DEPTH, TooMuch
+from engine.llm.answer_schema import read_draft
+from engine.llm.mcp import messages
+from engine.llm.mcp.tool_results import told
+from engine.llm.openai_model import MOST_ANSWER_BYTES
+from engine.notify.channels import slack
+from engine.notify.http import Answer
 from engine.stream.binary import EMPTY, decode_changes
 from engine.stream.sections import Section
 from engine.stream.wire import (
@@ -21,8 +23,6 @@ from engine.stream.wire import (
     decode_from_client,
     decode_from_server,
 )
-from engine.teller.http import Answer
-from engine.teller.ways import slack
 from tests.parser_limits import assert_held_at_its_limit
 
 

@@ -13,15 +13,15 @@ from msgspec.structs import replace
 from rich.cells import cell_len
 from textual.geometry import Region
 
-from controlroom.console.arrange import LEAST_HEIGHT, LEAST_WIDTH, Wishes, arrange
-from controlroom.console.draw.council import council_lines
+from controlroom.console.draw.agents import council_lines
 from controlroom.console.draw.fleet import causes_of, fleet_lines
 from controlroom.console.draw.incident import banner_lines, plan_lines, top_line
 from controlroom.console.draw.ledger import ledger_lines
 from controlroom.console.draw.slo import slo_lines, worst_by_column
 from controlroom.console.draw.text import Line, clean, fitted
 from controlroom.console.draw.timeline import timeline_lines
-from controlroom.shared import orders
+from controlroom.console.layout import LEAST_HEIGHT, LEAST_WIDTH, Wishes, arrange
+from controlroom.shared import command_rules as orders
 from controlroom.shared.store import HISTORY, LinkStatus, Store
 from engine.stream.commands import Shown
 from engine.stream.connection import Answered, Connected, Received, Waiting

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from engine.agents.detection import alarmed, anomalies
 from engine.agents.diagnosis import rank
 from engine.agents.repair_planning import plan
+from engine.core.types import Hypothesis
 from engine.telemetry.logs import TemplateCounter
-from engine.telemetry.pages import links_in
 from engine.telemetry.prometheus import TextReader
 from engine.telemetry.samples import (
     LINK_METRICS,
@@ -19,8 +19,8 @@ from engine.telemetry.samples import (
     LogSeen,
     Observation,
 )
+from engine.telemetry.scrapes import links_in
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Hypothesis
 from tests.shop_stream import SHOP, Harm, ShopStream, renamed
 
 NAMES: list[str] = [spec.name for spec in SHOP.service]

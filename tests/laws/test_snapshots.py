@@ -9,13 +9,13 @@ from tempfile import TemporaryDirectory
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.ledger.replay import Replay
-from engine.projection.story import Story
-from engine.vocabulary import Entry
+from engine.consensus.ledger.replay import Replay
+from engine.core.types import Entry
+from engine.incidents.views.timelines import Story
 from tests.court import AGENTS, OPERATOR, Court
 from tests.laws.test_council import arbitrary, play
-from tests.unit.ledger.chronicle import Chronicle
-from tests.unit.ledger.notary import Notary
+from tests.unit.consensus.ledger.chronicle import Chronicle
+from tests.unit.consensus.ledger.notary import Notary
 
 
 class Restarted:
@@ -88,8 +88,8 @@ def test_a_restart_around_a_new_epoch_changes_nothing(tmp_path: Path) -> None:
 
 
 SUM_IN_A_PROCESS = """
-from engine.ledger.replay import Replay
-from engine.ledger.snapshot import digest_of_state
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.ledger.snapshot import digest_of_state
 from tests.laws.test_council import play
 from tests.laws.test_snapshots import entries_of
 court = play(7, 60)

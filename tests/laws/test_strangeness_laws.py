@@ -6,9 +6,9 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from engine.senses.runway import Runway
-from engine.senses.sample import LARGEST
-from engine.senses.strangeness import MOST_SURPRISE, Strangeness
+from engine.core.stats.anomaly_score import MOST_SURPRISE, Strangeness
+from engine.core.stats.sample import LARGEST
+from engine.core.stats.time_to_limit import Runway
 
 series = st.lists(st.integers(-50, 50), min_size=60, max_size=160)
 anything = st.lists(st.floats(allow_nan=True, allow_infinity=True), max_size=120)

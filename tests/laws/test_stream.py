@@ -11,10 +11,11 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 from websockets.frames import Frame, Opcode
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
+from engine.core.types import AgentId, AuthorId, TraceEvent
 from engine.stream.binary import Kind, decode_changes, encode_changes, pack_header
 from engine.stream.connection import FIRST_DELAY_S, LONGEST_DELAY_S, delay_s
-from engine.stream.fold import OutOfOrder, apply, diff, fold, growth
+from engine.stream.extension_columns import LATER
 from engine.stream.frames import (
     BINARY_OPCODE,
     delta_frame,
@@ -26,7 +27,6 @@ from engine.stream.frames import (
     snapshot_payload,
     status_frame,
 )
-from engine.stream.later import LATER
 from engine.stream.sections import COLUMNS, Section
 from engine.stream.state import (
     AgentRow,
@@ -44,6 +44,7 @@ from engine.stream.state import (
     SwarmRow,
     TimelineEntry,
 )
+from engine.stream.state_delta import OutOfOrder, apply, diff, fold, growth
 from engine.stream.wire import (
     BINARY,
     JSON,
@@ -63,7 +64,6 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
-from engine.vocabulary import AgentId, AuthorId, TraceEvent
 from tests.story import story
 
 names = st.sampled_from(["gateway", "orders", "payments", "redis"])
@@ -219,7 +219,7 @@ def test_a_delta_frame_folds_in_either_form(old: ScreenState, new: ScreenState, 
 
 
 # What the rows of the binary form had when the first screens came out. Those take no row that has more,
-# so this never changes: a new column is one of ``engine.stream.later``.
+# so this never changes: a new column is one of ``engine.stream.extension_columns``.
 FIRST_WIDTHS = {
     "swarm": 14, "slo": 5, "drill": 4, "incident": 18, "services": 9, "links": 6, "agents": 11,
     "deploys": 20, "timeline": 6, "ledger": 5, "sources": 6, "questions": 5, "beside": 18,

@@ -13,7 +13,7 @@ from email.message import EmailMessage
 from pathlib import Path
 from typing import cast
 
-from engine.stream.certificates import make_certificate
+from engine.core.net.certificates import make_certificate
 from tests.hurried import LISTENS
 
 

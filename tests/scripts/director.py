@@ -7,7 +7,6 @@ passes only by ``tick``. The commands are the methods of ``Director`` that begin
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NamedTuple
 
-from engine.codec import encode
 from engine.consensus.clients import ClientTable
 from engine.consensus.committee import Committee
 from engine.consensus.digests import chain_after
@@ -40,11 +39,12 @@ from engine.consensus.messages import (
 from engine.consensus.replica import Replica
 from engine.consensus.resume import Resume
 from engine.consensus.settings import Settings
+from engine.core.codec import encode
 from tests.scripts.wording import FIRST, Wording
 from tests.unit.consensus.speaking import Speaker
 
 if TYPE_CHECKING:
-    from engine.vocabulary import Entry
+    from engine.core.types import Entry
 
 STEP_MS = 50
 MOST_ROUNDS = 40

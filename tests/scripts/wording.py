@@ -1,6 +1,5 @@
 """How a transcript says a message: short, and with batches by the letters of their submissions."""
 
-from engine.codec import decode
 from engine.consensus.committee import Committee
 from engine.consensus.evidence import Evidence
 from engine.consensus.messages import (
@@ -23,7 +22,8 @@ from engine.consensus.messages import (
     ViewChange,
     Vote,
 )
-from engine.vocabulary import Signed, Submission
+from engine.core.codec import decode
+from engine.core.types import Signed, Submission
 
 FIRST = ord("a")
 

@@ -13,11 +13,12 @@ from types import FunctionType
 
 import msgspec
 
-from engine.cluster.charter import Changes
-from engine.cluster.next_epoch import Ordered
-from engine.consensus import charter_proof, digests, restore, view_change
+from engine.consensus import digests, restore, view_change
+from engine.consensus import epoch_proof as charter_proof
 from engine.consensus.catch_up import CatchUp
 from engine.consensus.checkpoint import Checkpoints
+from engine.consensus.cluster.epoch_changes import Changes
+from engine.consensus.cluster.next_epoch import Ordered
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.consensus.execution import Execution
@@ -26,8 +27,8 @@ from engine.consensus.messages import Commit, NewView, Stable, Vote
 from engine.consensus.ordering import Ordering
 from engine.consensus.replica import Replica
 from engine.consensus.state import State
-from engine.consensus.succession import Succession
-from lab.simulator.storm import Storm
+from engine.consensus.view_changer import Succession
+from lab.simulator.fault_simulation import Storm
 from tests.court import AGENTS
 from tests.simulator import test_attacks as attacks
 from tests.simulator import test_scenarios_clients as clients
@@ -36,10 +37,10 @@ from tests.simulator import test_scenarios_faults as faults
 from tests.simulator import test_scenarios_leader as leader
 from tests.simulator import test_scenarios_view_change as views
 from tests.simulator.stage import Stage
-from tests.unit.cluster import test_charter as charters
 from tests.unit.consensus import test_bounds as bounds
 from tests.unit.consensus import test_epochs as logs
 from tests.unit.consensus import test_unchecked_votes as unchecked
+from tests.unit.consensus.cluster import test_epoch_changes as charters
 
 Killer = Callable[[], object]
 SEEDS = 40

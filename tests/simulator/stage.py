@@ -7,8 +7,7 @@ scenario keeps it, and the scenario speaks with its key.
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from engine.cluster.charter import claim
-from engine.codec import Malformed, decode, encode
+from engine.consensus.cluster.epoch_changes import claim
 from engine.consensus.committee import Refused
 from engine.consensus.evidence import Evidence, verify_evidence
 from engine.consensus.messages import (
@@ -22,8 +21,9 @@ from engine.consensus.messages import (
     encode_packet,
 )
 from engine.consensus.settings import Settings
-from engine.signing import Domain
-from engine.vocabulary import (
+from engine.core.codec import Malformed, decode, encode
+from engine.core.signing import Domain
+from engine.core.types import (
     AgentId,
     CommandId,
     Convicted,

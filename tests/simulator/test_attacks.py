@@ -4,14 +4,14 @@ from functools import partial
 
 import pytest
 
-from engine.codec import encode
 from engine.consensus.effects import Receive, Tick, Voted
 from engine.consensus.evidence import subject_of
 from engine.consensus.messages import Commit, Prepare, PrePrepare, Proposal, Vote, encode_packet
+from engine.core.codec import encode
 from lab.simulator.checker import Violation
 from lab.simulator.cluster import Cluster, Node
+from lab.simulator.fault_simulation import Storm
 from lab.simulator.members import OPERATOR
-from lab.simulator.storm import Storm
 from tests.unit.consensus.speaking import Speaker
 
 CUT = [frozenset((f"agent-{a}", f"agent-{b}")) for a in (1, 2) for b in (3, 4)]

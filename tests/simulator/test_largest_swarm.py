@@ -1,6 +1,6 @@
 """The largest swarm that is allowed decides, and changes its primary when that one dies."""
 
-from engine.cluster.quorum import MOST_AGENTS
+from engine.consensus.cluster.quorum import MOST_AGENTS
 from engine.consensus.settings import settings_for
 from lab.simulator.cluster import Cluster
 

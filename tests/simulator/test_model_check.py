@@ -5,7 +5,7 @@ import pytest
 import main
 from engine.consensus.effects import Receive, Tick
 from engine.consensus.messages import Packet, Vote, encode_packet
-from lab.simulator.exhaust import TRAITORS, Explorer
+from lab.simulator.model_checker import TRAITORS, Explorer
 from lab.simulator.snapshot import canonical, copied
 from tests.unit.consensus.backup import Backup
 

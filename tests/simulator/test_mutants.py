@@ -7,7 +7,7 @@ from engine.consensus.messages import PrePrepare, Proposal
 from engine.consensus.ordering import Ordering
 from lab.simulator.checker import Violation
 from lab.simulator.cluster import Node
-from lab.simulator.storm import Storm
+from lab.simulator.fault_simulation import Storm
 from tests.simulator.mutants import (
     MUTANTS,
     OWN_KILLERS,

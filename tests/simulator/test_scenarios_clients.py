@@ -5,11 +5,11 @@ import random
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from engine.codec import encode
 from engine.consensus.effects import Acknowledge, Receive, Submit, Trace
 from engine.consensus.messages import Ordered, Relay
-from engine.signing import Domain
-from engine.vocabulary import CommandId, Frozen, Signed, Submission
+from engine.core.codec import encode
+from engine.core.signing import Domain
+from engine.core.types import CommandId, Frozen, Signed, Submission
 from lab.simulator.members import OPERATOR
 from tests.simulator.stage import Stage
 from tests.unit.consensus.speaking import Speaker

@@ -4,12 +4,12 @@ from functools import partial
 
 import pytest
 
-from engine.cluster.charter import Charter
-from engine.codec import encode
-from engine.consensus.charter_proof import succeeding
+from engine.consensus.cluster.epoch_changes import Charter
 from engine.consensus.committee import Committee, Refused
 from engine.consensus.effects import Began, Event, Receive, Trace
+from engine.consensus.epoch_proof import succeeding
 from engine.consensus.messages import Checkpoint, Stable, StableCheckpoint, Vote
+from engine.core.codec import encode
 from lab.simulator.node import Node
 from tests.simulator.stage import Stage, message_in
 

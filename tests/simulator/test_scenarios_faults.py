@@ -10,7 +10,7 @@ from engine.consensus.effects import AnyRecord, Tick
 from engine.consensus.evidence import conflict
 from engine.consensus.messages import Checkpoint, Entries, Fetch, Stable, Status, Vote
 from engine.consensus.vote_log import VoteLog
-from engine.vocabulary import Entry
+from engine.core.types import Entry
 from lab.simulator.members import OPERATOR
 from tests.simulator.stage import Stage, Violation, message_in
 

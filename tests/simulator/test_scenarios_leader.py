@@ -11,7 +11,7 @@ from engine.consensus.inbox import Inbox
 from engine.consensus.messages import Commit, Prepare, PrePrepare, Proposal, Relay, Vote
 from engine.consensus.runtime import ROUND
 from engine.consensus.settings import Settings
-from engine.vocabulary import AgentId
+from engine.core.types import AgentId
 from lab.simulator.node import Node
 from tests.simulator.stage import Stage, message_in
 

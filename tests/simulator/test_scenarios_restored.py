@@ -18,7 +18,7 @@ from engine.consensus.messages import (
     Vote,
     decode_packet,
 )
-from engine.vocabulary import Entry
+from engine.core.types import Entry
 from lab.simulator.node import Node
 from tests.simulator.stage import Stage
 

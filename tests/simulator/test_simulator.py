@@ -8,17 +8,17 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.cluster.quorum import quorum_of
+from engine.consensus.cluster.quorum import quorum_of
 from engine.consensus.effects import Voted
-from engine.service.message_trace import Trace
+from engine.incidents.message_trace import Trace
 from lab.simulator.adversary import WAYS
 from lab.simulator.coverage import FLOOR, KINDS, Coverage
+from lab.simulator.fault_simulation import Storm
 from lab.simulator.independent import Notary, smallest_quorum
 from lab.simulator.members import Members
-from lab.simulator.play import play
+from lab.simulator.seed_runner import play
 from lab.simulator.shrink import shrink
 from lab.simulator.storage import reread, torn
-from lab.simulator.storm import Storm
 from tests.unit.consensus.speaking import Speaker
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -38,7 +38,7 @@ def test_the_same_seed_gives_the_same_trace() -> None:
 @pytest.mark.parametrize("hash_seed", ["0", "4711"])
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed(hash_seed: str) -> None:
     code = (
-        "from lab.simulator.play import play\n"
+        "from lab.simulator.seed_runner import play\n"
         f"print(*(play(seed, 5).digest for seed in ({SEED}, 21)))"
     )
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed}

@@ -3,7 +3,7 @@
 import pytest
 
 from lab.simulator.coverage import Coverage
-from lab.simulator.play import play, size_of
+from lab.simulator.seed_runner import play, size_of
 
 SEEDS = 1000
 """`main.py simulate --seeds 0..100000` plays more."""

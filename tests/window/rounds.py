@@ -4,7 +4,7 @@ import random
 from collections.abc import Iterator, Sequence
 
 from controlroom.window.timeline import Sent
-from engine.vocabulary import AgentId, AuthorId, TraceEvent
+from engine.core.types import AgentId, AuthorId, TraceEvent
 
 FIVE = ("detection-1", "diagnosis-1", "prediction-1", "resolution-1", "communication-1")
 DIGEST = bytes.fromhex("5be1d04a7f3a91c2")

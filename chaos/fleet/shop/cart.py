@@ -7,7 +7,7 @@ from aiohttp import web
 from redis.exceptions import RedisError
 
 from chaos.fleet.calls import Caller, CallFailed
-from chaos.fleet.logbook import Logbook
+from chaos.fleet.service_log import Logbook
 from chaos.fleet.wiring import LOOPBACK, Wiring
 
 MAX_ENTRIES = 20

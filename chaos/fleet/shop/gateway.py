@@ -6,7 +6,7 @@ import msgspec
 from aiohttp import web
 
 from chaos.fleet.calls import Caller
-from chaos.fleet.logbook import Logbook
+from chaos.fleet.service_log import Logbook
 from chaos.fleet.shop.order import Order, item_of, order_in
 from chaos.fleet.shop.stage import REQUEST_ID_KEY
 from chaos.fleet.wiring import Wiring

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable
 from aiohttp import web
 
 from chaos.fleet.calls import Caller, CallFailed, Declined
-from chaos.fleet.logbook import Logbook
+from chaos.fleet.service_log import Logbook
 from chaos.fleet.shop.order import Order, order_in
 from chaos.fleet.shop.stage import REQUEST_ID_KEY
 from chaos.fleet.shop.store import Declines, Store

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable
 from aiohttp import web
 
 from chaos.fleet.calls import Caller
-from chaos.fleet.logbook import Logbook
+from chaos.fleet.service_log import Logbook
 from chaos.fleet.shop.order import order_in
 from chaos.fleet.shop.store import Store
 from chaos.fleet.wiring import Wiring

@@ -8,7 +8,7 @@ from typing import Protocol, cast
 from aiohttp import web
 
 from chaos.fleet.calls import Caller
-from chaos.fleet.logbook import Logbook
+from chaos.fleet.service_log import Logbook
 from chaos.fleet.wiring import Wiring
 
 REQUEST_ID_KEY = "request_id"

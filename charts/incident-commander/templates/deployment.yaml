@@ -1,4 +1,4 @@
-{{- /* `main.py connect --keep` applies the same; tests/unit/discovery/test_chart.py holds both equal. */ -}}
+{{- /* `main.py connect --keep` applies the same; tests/unit/config/discovery/test_chart.py holds both equal. */ -}}
 {{- $name := .Release.Name -}}
 {{- $settings := include "incident-commander.settings" . -}}
 {{- $config := printf "/config/%s.toml" $name -}}

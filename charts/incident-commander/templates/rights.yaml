@@ -1,4 +1,4 @@
-{{- /* What `main.py connect --rights` prints for the same workloads; tests/unit/discovery/test_chart.py holds both equal. */ -}}
+{{- /* What `main.py connect --rights` prints for the same workloads; tests/unit/config/discovery/test_chart.py holds both equal. */ -}}
 {{- $name := .Release.Name -}}
 {{- $home := .Release.Namespace -}}
 {{- $others := list "cronjob" "job" "replicationcontroller" -}}

@@ -19,7 +19,7 @@ from controlroom.console.draw.text import (
     wrapped,
 )
 from controlroom.shared.deploys import rows_of
-from controlroom.shared.meaning import ended_badly, has_drifted, health_of
+from controlroom.shared.row_accessors import ended_badly, has_drifted, health_of
 from engine.stream.state import DeployRow, ScreenState
 
 __all__ = ["environment_lines", "list_lines", "run_lines", "top_text"]

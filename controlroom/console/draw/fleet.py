@@ -16,8 +16,8 @@ from controlroom.console.draw.text import (
     percent,
     table_line,
 )
-from controlroom.shared.meaning import suspect_of
-from controlroom.shared.served import served
+from controlroom.shared.row_accessors import suspect_of
+from controlroom.shared.user_health import served
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 
 FAILING_SHARE = 0.01

@@ -2,7 +2,7 @@
 
 from datetime import tzinfo
 
-from controlroom.console.draw.council import ready_agents
+from controlroom.console.draw.agents import ready_agents
 from controlroom.console.draw.text import (
     GLYPHS,
     ROLES,
@@ -18,8 +18,8 @@ from controlroom.console.draw.text import (
     within,
     wrapped,
 )
-from controlroom.shared.served import served
 from controlroom.shared.store import LinkStatus, Store
+from controlroom.shared.user_health import served
 from engine.stream.state import Health, IncidentRow, ScreenState
 
 _ENDED = {"recovered", "subsided", "unfounded", "ended by people", "ended by itself or by people"}

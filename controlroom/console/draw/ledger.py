@@ -16,7 +16,7 @@ from controlroom.console.draw.text import (
     head_line,
     table_line,
 )
-from controlroom.shared.meaning import ordered_in
+from controlroom.shared.row_accessors import ordered_in
 from engine.stream.state import LedgerRow
 
 _COLUMNS = (

@@ -14,7 +14,7 @@ from controlroom.console.draw.text import (
     wrapped,
 )
 from controlroom.console.draw.timeline import mark_of
-from controlroom.shared.served import served
+from controlroom.shared.user_health import served
 from engine.stream.state import ScreenState, SloRow
 
 _BLOCKS = " ▁▂▃▄▅▆▇█"

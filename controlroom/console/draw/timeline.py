@@ -4,7 +4,7 @@ from datetime import tzinfo
 from functools import lru_cache
 
 from controlroom.console.draw.text import Line, Role, Span, clean, clock, fitted, wrapped
-from controlroom.shared.meaning import verdict_of
+from controlroom.shared.row_accessors import verdict_of
 from engine.stream.state import TimelineEntry
 
 WIDE = 74

@@ -10,10 +10,10 @@ from pyvistaqt import QtInteractor
 from vtkmodules.vtkRenderingCore import vtkRenderer
 
 from controlroom.window.qt.graphics import Drawing
-from controlroom.window.scene.build import Stage, point_camera
-from controlroom.window.scene.eye import Eye
+from controlroom.window.scene.camera import Eye
 from controlroom.window.scene.model import Buffers
 from controlroom.window.scene.offscreen import Studio
+from controlroom.window.scene.vtk_actors import Stage, point_camera
 
 
 class Canvas(Protocol):

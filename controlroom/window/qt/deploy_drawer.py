@@ -13,7 +13,7 @@ from controlroom.shared.deploys import (
 from controlroom.window.deploy_cards import deploy_card, environment_words
 from controlroom.window.qt.drawer import INSET, WIDE
 from controlroom.window.qt.overlay import Panel
-from engine.stream.deploying import DeployVerb
+from engine.stream.deploy_commands import DeployVerb
 from engine.stream.state import ScreenState
 
 _VERBS = (

@@ -5,7 +5,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from PySide6.QtCore import Qt, Signal
 from PySide6.QtWidgets import QFrame, QLabel, QPushButton, QScrollArea, QVBoxLayout, QWidget
 
-from controlroom.shared import drills, orders
+from controlroom.shared import command_rules as orders
+from controlroom.shared import drills
 from controlroom.window.cards import Card
 from controlroom.window.qt.overlay import Panel
 from engine.stream.state import ScreenState

@@ -5,7 +5,6 @@ import contextlib
 import threading
 from collections import deque
 
-from engine.stream.afar import Afar
 from engine.stream.connection import (
     Answered,
     Connected,
@@ -15,7 +14,8 @@ from engine.stream.connection import (
     Waiting,
 )
 from engine.stream.link import NotConnected, Wish
-from engine.stream.runs import Place
+from engine.stream.local_instances import Place
+from engine.stream.remote import Afar
 from engine.stream.wire import Command, Lane, Reply
 
 NEWEST = 3

@@ -8,7 +8,7 @@ from PySide6.QtWidgets import QWidget
 
 from controlroom.window.cards import Card
 from controlroom.window.qt.painting import LabelPainter, Sheet, height_of, paint_card
-from controlroom.window.scene.eye import Eye
+from controlroom.window.scene.camera import Eye
 from controlroom.window.scene.labels import Label, Placed, placed
 
 

@@ -6,12 +6,12 @@ from PySide6.QtWidgets import QWidget
 from controlroom.shared.store import LinkStatus
 from controlroom.window.captions import Presenter, cues, pace
 from controlroom.window.cards import Card, council_card, incident_card, legend_card, notice_rows
-from controlroom.window.inspecting import details
-from controlroom.window.qt.bar import HEIGHT, Passage, TransportBar
+from controlroom.window.detail_cards import details
 from controlroom.window.qt.deploy_drawer import DeployDrawer
 from controlroom.window.qt.drawer import WIDE, Drawer
 from controlroom.window.qt.notes import CAPTION_HIGH, CaptionStrip, stale_card, waiting_card
 from controlroom.window.qt.overlay import Panel
+from controlroom.window.qt.transport_bar import HEIGHT, Passage, TransportBar
 from controlroom.window.scene.model import Frame
 from controlroom.window.session import Session
 from controlroom.window.transport import Mode

@@ -19,9 +19,9 @@ from controlroom.window.qt.fonts import load_fonts
 from controlroom.window.qt.graphics import drawing, renderer_name
 from controlroom.window.qt.window import ControlRoomWindow
 from controlroom.window.session import Session
-from engine.stream.afar import Afar
+from engine.stream.local_instances import Place
 from engine.stream.recording import Recording
-from engine.stream.runs import Place
+from engine.stream.remote import Afar
 
 SIGNALS_MS = 200
 """Interval at which Python code runs during the Qt event loop, so that signals are handled."""

@@ -10,7 +10,7 @@ from PySide6.QtWidgets import QWidget
 from controlroom.window.qt.canvas import Canvas, CardCanvas, PaintedCanvas
 from controlroom.window.qt.graphics import Drawing
 from controlroom.window.qt.pacer import Pacer
-from controlroom.window.scene.eye import Eye
+from controlroom.window.scene.camera import Eye
 from controlroom.window.scene.model import Buffers
 
 CLICK_PX = 4

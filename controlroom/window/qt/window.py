@@ -13,25 +13,25 @@ from controlroom.shared.command_signing import Hand
 from controlroom.shared.recording_player import PlaceLike
 from controlroom.window.actions import ACTIONS, GROUPS
 from controlroom.window.cards import words_of
-from controlroom.window.chores import Chores
-from controlroom.window.qt.bar import TransportBar
-from controlroom.window.qt.commanding import Commanding
-from controlroom.window.qt.deploying import Deploying
+from controlroom.window.frame_tasks import Chores
+from controlroom.window.qt.command_sender import Commanding
+from controlroom.window.qt.deploy_dialogs import Deploying
+from controlroom.window.qt.dialogs import Box, KeyHelp
 from controlroom.window.qt.drawer import Drawer
+from controlroom.window.qt.drill_dialogs import Rehearsing
 from controlroom.window.qt.feed import Feed
 from controlroom.window.qt.graphics import Drawing
 from controlroom.window.qt.notes import Toast
 from controlroom.window.qt.overlay import LabelLayer
 from controlroom.window.qt.panels import Panels
-from controlroom.window.qt.question import Box, KeyHelp
-from controlroom.window.qt.rehearsing import Rehearsing
 from controlroom.window.qt.style import SHEET
+from controlroom.window.qt.transport_bar import TransportBar
 from controlroom.window.qt.view import SceneView
-from controlroom.window.scene.eye import Eye
+from controlroom.window.scene.camera import Eye
 from controlroom.window.scene.labels import labels
 from controlroom.window.scene.picking import Picked, pick
 from controlroom.window.session import Session
-from engine.stream.deploying import DeployVerb
+from engine.stream.deploy_commands import DeployVerb
 from engine.stream.wire import Command
 
 STEP_RAD_PX = 40

@@ -5,10 +5,10 @@ from typing import NamedTuple
 
 import numpy as np
 
+from controlroom.window.scene.agent_ring import HEIGHT, smooth
 from controlroom.window.scene.bands import Bands
 from controlroom.window.scene.buffers import Floats, Points, rgba, shaded
-from controlroom.window.scene.council import HEIGHT, smooth
-from controlroom.window.scene.episode import (
+from controlroom.window.scene.incident_timing import (
     CARRY_S,
     DONE,
     FADE_S,

@@ -6,12 +6,14 @@ and calls ``placed`` to position them.
 
 import numpy as np
 
+from controlroom.window.scene.agent_ring import HEIGHT
 from controlroom.window.scene.buffers import Floats, lifted
+from controlroom.window.scene.camera import Eye
 from controlroom.window.scene.comets import LATE_MS
-from controlroom.window.scene.council import HEIGHT
-from controlroom.window.scene.episode import NEVER, NOT_DONE, UNKNOWN, Episode
-from controlroom.window.scene.eye import Eye
+from controlroom.window.scene.fixed_objects import GAUGE_BODY, GAUGES
 from controlroom.window.scene.incident import ACTUATOR, CENTRE
+from controlroom.window.scene.incident_timing import NEVER, NOT_DONE, UNKNOWN, Episode
+from controlroom.window.scene.label_layout import MOST, Label, Placed, Side, placed
 from controlroom.window.scene.messages import Fate
 from controlroom.window.scene.model import Frame
 from controlroom.window.scene.palette import (
@@ -27,8 +29,6 @@ from controlroom.window.scene.palette import (
     WARN,
     Colour,
 )
-from controlroom.window.scene.placing import MOST, Label, Placed, Side, placed
-from controlroom.window.scene.standing import GAUGE_BODY, GAUGES
 from engine.stream.state import AgentRow, Health, ServiceRow
 
 __all__ = ["Label", "Placed", "labels", "placed"]

@@ -8,11 +8,12 @@ from typing import NamedTuple
 
 import numpy as np
 
-from controlroom.window.scene import standing, traffic
+from controlroom.window.scene import fixed_objects as standing
+from controlroom.window.scene import traffic
+from controlroom.window.scene.agent_ring import Seats
 from controlroom.window.scene.bands import Bands, Table
 from controlroom.window.scene.buffers import Floats, Lines, Points, Ribbons
-from controlroom.window.scene.council import Seats
-from controlroom.window.scene.eye import Eye
+from controlroom.window.scene.camera import Eye
 from controlroom.window.scene.fleet import Ground, ground
 from controlroom.window.scene.votes import Tally
 from engine.stream.state import ScreenState

@@ -13,9 +13,9 @@ from typing import NamedTuple
 import numpy as np
 
 from controlroom.window.scene.buffers import Column, Floats, Mask, Numbers
-from controlroom.window.scene.lens import flights
 from controlroom.window.scene.missing import WAIT_S, Lack, Missing, Saying
 from controlroom.window.scene.palette import KIND_NAMES
+from controlroom.window.scene.time_stretch import flights
 from controlroom.window.timeline import Sent
 
 CAPACITY = 1 << 18

@@ -11,14 +11,15 @@ from typing import NamedTuple
 
 import numpy as np
 
-from controlroom.shared.meaning import convicted
-from controlroom.window.scene import comets, incident, standing, traffic
+from controlroom.shared.row_accessors import convicted
+from controlroom.window.scene import comets, incident, traffic
+from controlroom.window.scene import fixed_objects as standing
+from controlroom.window.scene.agent_ring import Seats, Turns, places, seats
 from controlroom.window.scene.bands import Bands
 from controlroom.window.scene.buffers import Floats, Lines, Points, Ribbons, lifted
-from controlroom.window.scene.council import Seats, Turns, places, seats
-from controlroom.window.scene.episode import Episode, episode
-from controlroom.window.scene.eye import Eye
+from controlroom.window.scene.camera import Eye
 from controlroom.window.scene.fleet import MAX_LINKS, Ground
+from controlroom.window.scene.incident_timing import Episode, episode
 from controlroom.window.scene.layers import (
     Changed,
     CouncilLayer,

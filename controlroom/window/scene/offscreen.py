@@ -18,9 +18,9 @@ from vtkmodules.util.numpy_support import vtk_to_numpy
 from vtkmodules.vtkCommonCore import vtkUnsignedCharArray
 from vtkmodules.vtkRenderingCore import vtkRenderer, vtkRenderWindow
 
-from controlroom.window.scene.build import Stage, point_camera
-from controlroom.window.scene.eye import Eye
+from controlroom.window.scene.camera import Eye
 from controlroom.window.scene.model import Buffers
+from controlroom.window.scene.vtk_actors import Stage, point_camera
 
 SMOOTH = 8
 """Antialiasing samples per pixel. High, because an image is rendered once and viewed for long."""

@@ -5,7 +5,7 @@ from typing import NamedTuple
 import numpy as np
 
 from controlroom.window.scene.buffers import Floats
-from controlroom.window.scene.eye import Eye
+from controlroom.window.scene.camera import Eye
 from controlroom.window.scene.incident import ACTUATOR
 from controlroom.window.scene.model import Frame
 

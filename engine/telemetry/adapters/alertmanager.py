@@ -12,10 +12,10 @@ from hashlib import blake2b
 
 import msgspec
 
-from engine import bounded_json
-from engine.bounded_json import TooMuch
-from engine.codec import Malformed
-from engine.host_names import is_address
+from engine.core.codec import Malformed
+from engine.core.io import bounded_json
+from engine.core.io.bounded_json import TooMuch
+from engine.core.net.host_names import is_address
 from engine.telemetry.levels import LEVEL_WORDS
 from engine.telemetry.namespaces import namespace_of
 from engine.telemetry.records import MAX_NAME, Alert, Batch

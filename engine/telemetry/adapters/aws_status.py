@@ -6,14 +6,14 @@ from collections.abc import Callable, Mapping
 
 import structlog
 
-from engine.aws.aside import aside
-from engine.aws.circuit import Circuit
-from engine.aws.clients import Client, code_of
-from engine.aws.runs import Fleet, Runs
-from engine.clock import Clock
-from engine.cluster.fleet_manifest import FleetStatus
-from engine.resources.bindings import Binding, on_aws
-from engine.resources.releases import Releases
+from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.core.aws.circuit import Circuit
+from engine.core.aws.clients import Client, code_of
+from engine.core.aws.daemon_thread import aside
+from engine.core.aws.instances import Fleet, Runs
+from engine.core.clock import Clock
+from engine.remediation.resources.bindings import Binding, on_aws
+from engine.remediation.resources.releases import Releases
 from engine.telemetry.samples import Missed, Observation, StatusSeen
 from engine.telemetry.source_register import SourceRegister
 

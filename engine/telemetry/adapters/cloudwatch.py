@@ -11,8 +11,8 @@ from typing import Any
 
 import msgspec
 
-from engine import bounded_json
-from engine.codec import Malformed
+from engine.core.codec import Malformed
+from engine.core.io import bounded_json
 from engine.telemetry.adapters import log_lines
 from engine.telemetry.adapters.cloudwatch_settings import LogGroup, Metric
 from engine.telemetry.logs import mask

@@ -13,12 +13,12 @@ from typing import Any
 
 import structlog
 
-from engine.aws.aside import aside
-from engine.aws.circuit import Circuit
-from engine.aws.clients import AWS_ERRORS, Client, code_of
-from engine.aws.log_reading import LogReading
-from engine.clock import Clock
-from engine.codec import Malformed
+from engine.core.aws.circuit import Circuit
+from engine.core.aws.clients import AWS_ERRORS, Client, code_of
+from engine.core.aws.daemon_thread import aside
+from engine.core.aws.log_cursor import LogReading
+from engine.core.clock import Clock
+from engine.core.codec import Malformed
 from engine.telemetry.adapters.cloudwatch import (
     MAX_QUERIES,
     ToldValues,

@@ -10,8 +10,8 @@ from functools import partial
 import aiohttp
 import structlog
 
-from engine.answered_before import AnsweredBefore
-from engine.clock import Clock
+from engine.core.clock import Clock
+from engine.core.net.url_passwords import mask_url_passwords
 from engine.telemetry.adapters.health_probe import (
     REDIRECTED,
     TCP,
@@ -21,6 +21,8 @@ from engine.telemetry.adapters.health_probe import (
     accepts,
     answer_of,
 )
+from engine.telemetry.healthy_once import AnsweredBefore
+from engine.telemetry.probe_schedule import Heard, Place
 from engine.telemetry.samples import (
     HealthAnswer,
     HealthSeen,
@@ -29,8 +31,6 @@ from engine.telemetry.samples import (
     unanswered,
 )
 from engine.telemetry.source_register import SourceRegister
-from engine.telemetry.turns import Heard, Place
-from engine.url_passwords import mask_url_passwords
 
 __all__ = ["TCP", "HealthQuestions", "accepts"]
 

@@ -1,6 +1,6 @@
 """HTTP and TCP checks, which the processes of the swarm run in rotation.
 
-``engine.telemetry.turns`` defines the schedule and the timeouts.
+``engine.telemetry.probe_schedule`` defines the schedule and the timeouts.
 """
 
 import asyncio
@@ -16,16 +16,25 @@ from urllib.parse import urlsplit
 import aiohttp
 import msgspec
 
-from engine.clock import Clock
-from engine.host_names import is_address
+from engine.core.clock import Clock
+from engine.core.net.host_names import is_address
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, context_for
 from engine.telemetry.health_body import MAX_BODY_BYTES, may_report_health, reports_down
 from engine.telemetry.known_causes import cause_in
+from engine.telemetry.probe_schedule import (
+    Ask,
+    Drop,
+    Effect,
+    Heard,
+    Place,
+    Told,
+    Visits,
+    address_of,
+)
 from engine.telemetry.redirects import MAX_REDIRECTS, Target, redirect_target, shown_url
 from engine.telemetry.samples import HealthAnswer
-from engine.telemetry.turns import Ask, Drop, Effect, Heard, Place, Told, Visits, address_of
 
 __all__ = [
     "TCP",

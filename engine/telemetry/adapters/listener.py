@@ -18,12 +18,12 @@ import structlog
 from aiohttp import web
 from aiohttp.http import HttpProcessingError
 
-from engine.clock import Clock
-from engine.stream.access import Listen
+from engine.core.clock import Clock
+from engine.core.net.access import Listen
 from engine.telemetry.adapters import otlp
 from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.sent_request import GZIP_WINDOW as GZIP_WINDOW
-from engine.telemetry.adapters.sent_request import (
+from engine.telemetry.adapters.raw_request import GZIP_WINDOW as GZIP_WINDOW
+from engine.telemetry.adapters.raw_request import (
     MAX_BODY_BYTES,
     PATHS,
     SIGNALS,
@@ -32,8 +32,8 @@ from engine.telemetry.adapters.sent_request import (
     TurnedAway,
     read,
 )
-from engine.telemetry.adapters.sent_request import MAX_UNPACKED_BYTES as MAX_UNPACKED_BYTES
-from engine.telemetry.adapters.sent_request import unpacked as unpacked
+from engine.telemetry.adapters.raw_request import MAX_UNPACKED_BYTES as MAX_UNPACKED_BYTES
+from engine.telemetry.adapters.raw_request import unpacked as unpacked
 from engine.telemetry.records import Batch
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.shedding import TOO_MUCH, Budget

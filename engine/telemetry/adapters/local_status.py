@@ -1,4 +1,4 @@
-"""Client for the status of services on the actuator's machine (``engine.actuator.status_socket``)."""
+"""Client for the status of services on the actuator's machine (``engine.remediation.actuator.status_socket``)."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -6,9 +6,9 @@ from pathlib import Path
 
 import msgspec
 
-from engine.clock import Clock
-from engine.cluster.fleet_manifest import FleetStatus, ToldStatus
-from engine.paths import socket_name
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ToldStatus
+from engine.core.clock import Clock
+from engine.core.paths import socket_name
 from engine.telemetry.samples import Missed, Observation, StatusSeen
 from engine.telemetry.source_register import SourceRegister
 

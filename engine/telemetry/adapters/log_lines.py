@@ -13,11 +13,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.telemetry.adapters.log_heads import graded, opened, seconds_of
+from engine.telemetry.adapters.log_prefixes import graded, opened, seconds_of
 from engine.telemetry.known_causes import cause_in, is_told_in
 from engine.telemetry.levels import severity_of, stated_in, without_harmless
-from engine.telemetry.loudness import has_form_of_failure
 from engine.telemetry.records import MAX_BODY, LogRecord
+from engine.telemetry.severity import has_form_of_failure
 from engine.telemetry.stacks import Part, Stack, stack_within_limit, without_frames
 from engine.telemetry.structured import (
     MESSAGES,

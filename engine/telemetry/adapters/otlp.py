@@ -26,9 +26,9 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
     ExportTraceServiceResponse,
 )
 
-from engine import bounded_json
-from engine.bounded_json import TooMuch, uncollected
-from engine.codec import Malformed
+from engine.core.codec import Malformed
+from engine.core.io import bounded_json
+from engine.core.io.bounded_json import TooMuch, uncollected
 from engine.telemetry.adapters import log_lines, otlp_parts
 from engine.telemetry.adapters.otlp_attributes import Told, environment_labels, service_of
 from engine.telemetry.adapters.otlp_json import fields_of

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 
 __all__ = ["fields_of"]
 

@@ -13,8 +13,8 @@ from opentelemetry.proto.trace.v1 import trace_pb2
 
 from engine.telemetry.adapters.otlp_attributes import seconds_of, text_of
 from engine.telemetry.adapters.series import Unusable
+from engine.telemetry.calls.client_errors import says_callers_own
 from engine.telemetry.calls.outcomes import failed
-from engine.telemetry.calls.refusals import says_callers_own
 from engine.telemetry.records import MAX_NAME, Record, Span, SpanKind
 
 if TYPE_CHECKING:

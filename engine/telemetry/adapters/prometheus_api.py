@@ -14,11 +14,12 @@ from urllib.parse import urlsplit
 import aiohttp
 import msgspec
 
-from engine import bounded_json
-from engine.bounded_json import TooMuch, uncollected
-from engine.clock import Clock
-from engine.codec import Malformed
-from engine.stream.token import read_token
+from engine.core.clock import Clock
+from engine.core.codec import Malformed
+from engine.core.io import bounded_json
+from engine.core.io.bounded_json import TooMuch, uncollected
+from engine.core.net.token import read_token
+from engine.core.net.url_passwords import mask_url_passwords
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.prometheus_settings import Query, Server
 from engine.telemetry.adapters.series import Unusable, series_name
@@ -26,7 +27,6 @@ from engine.telemetry.namespaces import namespace_of
 from engine.telemetry.records import MAX_NAME, Batch, Point
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.source_register import SourceRegister
-from engine.url_passwords import mask_url_passwords
 
 MAX_ANSWER_BYTES = 16 << 20
 MAX_VALUES = 1_500_000

@@ -8,9 +8,9 @@ caller is taken from the manifest.
 from collections import OrderedDict
 from typing import NamedTuple
 
-from engine.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import ServiceName
 from engine.telemetry.service_names import ServiceNames
-from engine.vocabulary import ServiceName
 
 MAX_ADDRESSES = 10_000
 SHARED_MS = 60_000

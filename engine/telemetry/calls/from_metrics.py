@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence, Sized
 from math import inf
 from typing import NamedTuple
 
+from engine.core.types import ServiceName
 from engine.telemetry.calls import metric_dialects
 from engine.telemetry.calls.callees import Callees
 from engine.telemetry.calls.metric_dialects import (
@@ -22,7 +23,6 @@ from engine.telemetry.calls.outcomes import failed
 from engine.telemetry.calls.playout import LinkCounters, Pulse
 from engine.telemetry.records import Kind, Point
 from engine.telemetry.service_names import ServiceNames
-from engine.vocabulary import ServiceName
 
 MAX_SERIES = 100_000
 """Maximum number of series, and of sources, tracked. At the limit, inactive ones are dropped."""

@@ -10,11 +10,11 @@ from collections import OrderedDict
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from engine.core.types import ServiceName
 from engine.telemetry.calls.callees import Callees
 from engine.telemetry.calls.lateness import Lateness
 from engine.telemetry.records import Span, SpanKind
 from engine.telemetry.service_names import ServiceNames
-from engine.vocabulary import ServiceName
 
 KEPT_MS = 30_000
 """How long a span is kept in case its parent or child arrives later."""

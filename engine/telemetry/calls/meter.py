@@ -4,7 +4,8 @@ Detection and diagnosis read each link's counters every second. These counters l
 proxy's, except that they are delayed by ``lag_ms``.
 """
 
-from engine.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import ServiceName
 from engine.telemetry.calls.callees import Callees
 from engine.telemetry.calls.from_metrics import MetricCalls
 from engine.telemetry.calls.from_spans import Call, SpanCalls
@@ -17,7 +18,6 @@ from engine.telemetry.calls.playout import (
 from engine.telemetry.records import Point, Span
 from engine.telemetry.samples import LinkSeen
 from engine.telemetry.service_names import ServiceNames
-from engine.vocabulary import ServiceName
 
 SPANS_SILENT_MS = 30_000
 """Counts from spans become stale if no span arrives for this long."""

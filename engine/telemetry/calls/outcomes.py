@@ -8,7 +8,7 @@ that the caller waited for.
 
 from collections.abc import Mapping
 
-from engine.telemetry.calls.refusals import is_callers_own
+from engine.telemetry.calls.client_errors import is_callers_own
 
 HTTP_STATUS = (
     "http_response_status_code",

@@ -8,7 +8,7 @@ from typing import Any
 from infra.deploy.health.suite import Seen, Sight, Unwell
 from infra.deploy.health.swarm import swarm_in_tasks
 from infra.deploy.health.tasks import describe_services, wanted_tasks
-from infra.deploy.rest import Rest, rest_of
+from infra.deploy.pause_plan import Rest, rest_of
 from infra.deploy.run import Verdict
 
 __all__ = ["agent_smoke"]

@@ -9,10 +9,10 @@ import contextlib
 import random
 from pathlib import Path
 
-from engine.clock import SystemClock
+from engine.core.clock import SystemClock
 from engine.stream.connection import LinkEvent, Received
 from engine.stream.link import Link, NotFound
-from engine.stream.runs import Run, live_runs, target_of
+from engine.stream.local_instances import Run, live_runs, target_of
 from engine.stream.state import Health, ScreenState
 from infra.deploy.health.suite import Unwell
 

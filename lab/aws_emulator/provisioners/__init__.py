@@ -1,7 +1,8 @@
 """Handlers for resource types that ministack has an API for but no CloudFormation support."""
 
-from lab.aws_emulator.provisioners import bedrock, monitoring, network, one_call, search
-from lab.aws_emulator.seam import register
+from lab.aws_emulator.ministack_hooks import register
+from lab.aws_emulator.provisioners import bedrock, monitoring, network, search
+from lab.aws_emulator.provisioners import simple_resources as one_call
 
 __all__ = ["HANDLERS", "install"]
 

@@ -6,7 +6,7 @@ canned; no LLM runs.
 
 from typing import Any
 
-from lab.aws_emulator.seam import Created, Handler, Properties, in_process_client
+from lab.aws_emulator.ministack_hooks import Created, Handler, Properties, in_process_client
 
 __all__ = ["HANDLERS"]
 

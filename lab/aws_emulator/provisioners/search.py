@@ -1,6 +1,6 @@
 """CloudFormation handlers for OpenSearch Serverless. Indexes are recorded but not searchable."""
 
-from lab.aws_emulator.seam import Created, Handler, Properties, in_process_client
+from lab.aws_emulator.ministack_hooks import Created, Handler, Properties, in_process_client
 
 __all__ = ["HANDLERS"]
 

@@ -15,13 +15,13 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from engine.cluster.founding import swarm_of
-from engine.codec import Malformed, decode
-from engine.ledger.sqlite import open_ledger
-from engine.paths import RunPaths
+from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.ledger.sqlite import open_ledger
+from engine.core.codec import Malformed, decode
+from engine.core.paths import RunPaths
+from engine.core.types import Opened, Signed, Submission
 from engine.telemetry.adapters.cloudwatch import alarm_in
-from engine.telemetry.tape import reach
-from engine.vocabulary import Opened, Signed, Submission
+from engine.telemetry.buffer import reach
 from infra.deploy.source import REPOSITORY
 from infra.localaws import LocalAws, Running
 from lab.aws_emulator.task_processes import task_pids

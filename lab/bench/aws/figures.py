@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from lab.bench.aws.alarm import alarm_figures
-from lab.bench.aws.loop import loop_figures
+from lab.bench.aws.deploy_cycle import loop_figures
 from lab.bench.aws.mirror import mirror_figures
+from lab.bench.bench_session import Sitting
 from lab.bench.figure import Figure
-from lab.bench.sitting import Sitting
 
 __all__ = ["figures"]
 

@@ -18,20 +18,20 @@ from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
-from engine.clock import SystemClock
-from engine.codec import encode
 from engine.consensus.digests import batch_digest
+from engine.consensus.ledger.dynamodb import Mirror, read_mirror
+from engine.consensus.ledger.sqlite import SqliteLedger, open_ledger
 from engine.consensus.messages import Commit
-from engine.ledger.dynamodb import Mirror, read_mirror
-from engine.ledger.sqlite import SqliteLedger, open_ledger
-from engine.signing import Domain
-from engine.vocabulary import Entry, Signed
+from engine.core.clock import SystemClock
+from engine.core.codec import encode
+from engine.core.signing import Domain
+from engine.core.types import Entry, Signed
 from infra.localaws import Running, end_local_aws, start_local_aws
 from infra.target import AwsClient
 from lab.bench.aws import BenchBroken, make_ledger_table
 from lab.bench.committee import Bench
-from lab.bench.counting import Tally
 from lab.bench.figure import Figure
+from lab.bench.signature_counting import Tally
 
 __all__ = ["mirror_figures"]
 

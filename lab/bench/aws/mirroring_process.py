@@ -8,10 +8,10 @@ import random
 import sys
 from pathlib import Path
 
-from engine.aws.clients import client
-from engine.clock import SystemClock
-from engine.ledger.dynamodb import Mirror
-from engine.ledger.sqlite import open_ledger
+from engine.consensus.ledger.dynamodb import Mirror
+from engine.consensus.ledger.sqlite import open_ledger
+from engine.core.aws.clients import client
+from engine.core.clock import SystemClock
 
 
 async def _mirror(ledger: str, table: str) -> None:

@@ -5,12 +5,12 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from engine.detection.incidents import Incidents
+from engine.analysis.detection.incidents import Incidents
 from engine.telemetry.history import History
 from engine.telemetry.recording import Recording, Told
 from engine.telemetry.records import Point
 from lab.evaluation.baselines.events import spans_and_logs
-from lab.evaluation.senses import Alarm, Forecast, Question
+from lab.evaluation.method_types import Alarm, Forecast, Question
 
 EWMA_WEIGHT = 0.01
 LEAST_Z, LEAST_METRICS = 8.0, 2

@@ -7,10 +7,10 @@ from math import sqrt
 import numpy as np
 from msgspec.structs import replace
 
-from engine.diagnosis.diffs import words_of
+from engine.analysis.diagnosis.diffs import words_of
 from engine.telemetry.history import History
 from lab.evaluation.baselines.metrics import robust_floor, stretch_of
-from lab.evaluation.senses import Answer, Question, Ranked
+from lab.evaluation.method_types import Answer, Question, Ranked
 
 Diagnose = Callable[[History, Question], Answer]
 

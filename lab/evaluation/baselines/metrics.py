@@ -12,11 +12,11 @@ from collections.abc import Callable
 import numpy as np
 from numpy.typing import NDArray
 
-from engine.diagnosis.deviation import Cut, Stretch, cut
-from engine.diagnosis.families import Measure, family
-from engine.diagnosis.topology import dependencies, topology
+from engine.analysis.diagnosis.deviation import Cut, Stretch, cut
+from engine.analysis.diagnosis.families import Measure, family
+from engine.analysis.diagnosis.topology import dependencies, topology
 from engine.telemetry.history import History
-from lab.evaluation.senses import Answer, Question, Ranked
+from lab.evaluation.method_types import Answer, Question, Ranked
 
 Floats = NDArray[np.float64]
 Score = Callable[[Floats, Floats], float]

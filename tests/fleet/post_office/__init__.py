@@ -16,7 +16,7 @@ import threading
 import urllib.request
 from pathlib import Path
 
-from engine.process.parent_watch import dying_with
+from engine.core.process.parent_watch import dying_with
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.own_fleet import CONTROL, free_ports
 from tests.until import Patience

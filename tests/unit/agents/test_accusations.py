@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 
 from engine.agents.accusations import Accusations
+from engine.consensus.ledger.byzantine_evidence import convicts
+from engine.consensus.ledger.replay import Replay
 from engine.consensus.messages import Commit
-from engine.council import Council
-from engine.ledger.lie_evidence import convicts
-from engine.ledger.replay import Replay
-from engine.vocabulary import AgentId, Convicted
+from engine.consensus.state_machine import Council
+from engine.core.types import AgentId, Convicted
 from tests.court import AGENTS, COMMUNICATION, DETECTION, MANIFEST, VERIFIER, Court
-from tests.unit.ledger.chronicle import Chronicle
+from tests.unit.consensus.ledger.chronicle import Chronicle
 
 
 class Pressing:

@@ -7,10 +7,9 @@ import pytest
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
 from engine.agents.judgement import Judgement
-from engine.cluster import action_catalogue
-from engine.cluster.fleet_manifest import Manifest
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import (
     Evidence,
     FaultKind,
     Generation,
@@ -23,6 +22,7 @@ from engine.vocabulary import (
     SignalKind,
     Verdict,
 )
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, Harm, ShopStream
 
 Assess = Callable[[SlidingWindow, Manifest, Plan, int], Judgement]

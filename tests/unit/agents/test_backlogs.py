@@ -1,8 +1,8 @@
 """A queue that only grows is an incident for people; one that is worked off is none, however long it gets."""
 
 from engine.agents.backlogs import growing_queue
-from engine.council import IncidentStatus
-from engine.projection.alarms import handed_over
+from engine.consensus.state_machine import IncidentStatus
+from engine.incidents.views.alarms import handed_over
 from engine.telemetry.records import Point
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import DETECTION, MANIFEST

@@ -1,13 +1,18 @@
 """Agents that do not hear from an orchestrator for some seconds, in the midst of an incident."""
 
-from engine.agents.mind import Mind, Now
-from engine.cluster.fleet_manifest import FleetStatus, Manifest, ServiceSpec, ServiceStatus
-from engine.council import Council, IncidentStatus
+from engine.agents.planner import Mind, Now
+from engine.consensus.cluster.fleet_manifest import (
+    FleetStatus,
+    Manifest,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.consensus.state_machine import Council, IncidentStatus
+from engine.core.types import Generation, ServiceName
 from engine.telemetry.samples import AlertSeen, StatusSeen
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Generation, ServiceName
 from tests.court import AGENTS, MANIFEST, VERIFIER, Court, signer_of
-from tests.unit.agents.test_mind import Memory
+from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
 ORDERS = ServiceName("orders")

@@ -1,14 +1,19 @@
 """More trouble than incidents may be open: one stands for it, and is over only when all of it is."""
 
-from engine.agents.mind import Mind, Now
+from engine.agents.planner import Mind, Now
 from engine.agents.scope import joined_subjects
-from engine.cluster.fleet_manifest import FleetStatus, Manifest, ServiceSpec, ServiceStatus
-from engine.council import Council, IncidentStatus
+from engine.consensus.cluster.fleet_manifest import (
+    FleetStatus,
+    Manifest,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.consensus.state_machine import Council, IncidentStatus
+from engine.core.types import AgentId, Anomaly, Generation, Opened, ServiceName, Signal, SignalKind
 from engine.telemetry.samples import AlertSeen, StatusSeen
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import AgentId, Anomaly, Generation, Opened, ServiceName, Signal, SignalKind
 from tests.court import AGENTS, DETECTION, MANIFEST, PREDICTION, VERIFIER, Court, signer_of
-from tests.unit.agents.test_mind import Memory
+from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
 MANY = [ServiceName(f"s{place:02}") for place in range(18)]

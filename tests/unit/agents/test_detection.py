@@ -3,9 +3,9 @@
 import pytest
 
 from engine.agents.detection import WARM_UP_MS, alarmed, anomalies, recovered, worse
+from engine.core.types import Anomaly, ServiceName, Signal, SignalKind
 from engine.telemetry.samples import AlertSeen
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Anomaly, ServiceName, Signal, SignalKind
 from tests.shop_stream import SHOP, Harm, ShopStream
 
 

@@ -4,7 +4,12 @@ import pytest
 
 from engine.agents.diagnosis import rank
 from engine.agents.facts import facts_of
-from engine.cluster.fleet_manifest import (
+from engine.analysis.diagnosis.calls import Trouble, troubles
+from engine.analysis.diagnosis.evidence import Ground
+from engine.analysis.diagnosis.facts import Fact
+from engine.analysis.diagnosis.fault_kinds import kinds
+from engine.analysis.diagnosis.internal_state import Inside
+from engine.consensus.cluster.fleet_manifest import (
     OUTSIDE,
     CallSpec,
     FleetStatus,
@@ -13,14 +18,9 @@ from engine.cluster.fleet_manifest import (
     ServiceSpec,
     ServiceStatus,
 )
-from engine.diagnosis.calls import Trouble, troubles
-from engine.diagnosis.evidence import Ground
-from engine.diagnosis.facts import Fact
-from engine.diagnosis.inside import Inside
-from engine.diagnosis.kinds import kinds
+from engine.core.types import FaultKind, ServiceName, SignalKind
 from engine.telemetry.samples import LinkSeen, StatusSeen
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import FaultKind, ServiceName, SignalKind
 from tests.shop_stream import SHOP, START_MS, Harm, ShopStream
 
 SERVICES = [spec.name for spec in SHOP.service]

@@ -3,16 +3,17 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.account.making import SURE_PERMILLE
-from engine.agents.left_in_peace import why_it_waits
-from engine.agents.mind import Mind, Now
 from engine.agents.new_errors import new_errors
-from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.council import Council, IncidentStatus
-from engine.life import Course, follow
-from engine.orchestrators.look import Look
-from engine.projection import Projection
-from engine.projection.check_facts import with_failed_check
+from engine.agents.planner import Mind, Now
+from engine.agents.suppression import why_it_waits
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.consensus.state_machine import Council, IncidentStatus
+from engine.core.lifecycle import Course, follow
+from engine.core.types import FaultKind, Generation, Hypothesis, Proposed, ServiceName
+from engine.incidents.views import Projection
+from engine.incidents.views.check_facts import with_failed_check
+from engine.notify.summary.builder import SURE_PERMILLE
+from engine.remediation.orchestrators.observed_state import Look
 from engine.telemetry.probe_failures import REFUSED, status_reason
 from engine.telemetry.samples import (
     HealthAnswer,
@@ -23,9 +24,8 @@ from engine.telemetry.samples import (
     StatusSeen,
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from engine.vocabulary import FaultKind, Generation, Hypothesis, Proposed, ServiceName
 from tests.court import AGENTS, MANIFEST, VERIFIER, Court, make_genesis, signer_of
-from tests.unit.agents.test_mind import Memory
+from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
 PROXY, SHOP, REDIS = map(ServiceName, ("proxy", "shop", "redis"))

@@ -3,13 +3,13 @@
 import pytest
 
 from engine.agents.exception_surges import last_words, outcry
-from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.council import IncidentStatus
-from engine.projection.alarms import handed_over
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import AgentId, Generation, ServiceName
+from engine.incidents.views.alarms import handed_over
 from engine.telemetry.logs import TemplateCounter
 from engine.telemetry.samples import LinkSeen, LogSeen, StatusSeen
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from engine.vocabulary import AgentId, Generation, ServiceName
 from tests.court import AGENTS, DETECTION, MANIFEST
 from tests.unit.agents.test_several_incidents import ActingSwarm
 

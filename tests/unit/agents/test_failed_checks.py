@@ -5,18 +5,18 @@ from statistics import median
 
 import pytest
 
-from engine.account.making import cause_of
 from engine.agents import diagnosis
-from engine.agents.for_people import is_for_people
-from engine.agents.left_in_peace import why_it_waits
-from engine.agents.own_questions import broken_promises, is_kept_again
-from engine.cluster.catalogues import NEWEST
-from engine.projection.fleet import service_rows
+from engine.agents.escalation import is_for_people
+from engine.agents.probe_evidence import broken_promises, is_kept_again
+from engine.agents.suppression import why_it_waits
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.core.types import FaultKind
+from engine.incidents.views.fleet import service_rows
+from engine.notify.summary.builder import cause_of
 from engine.telemetry import probe_failures as reasons
+from engine.telemetry.probe_schedule import Ask, Drop, Place, Told, Visits
 from engine.telemetry.samples import USERS, HealthAnswer, HealthSeen, LinkSeen
-from engine.telemetry.turns import Ask, Drop, Place, Told, Visits
-from engine.vocabulary import FaultKind
-from tests.unit.agents.test_own_questions import APP, ERRORS, FRONT, SITE, Eyes
+from tests.unit.agents.test_probe_evidence import APP, ERRORS, FRONT, SITE, Eyes
 
 PAGE = "http://127.0.0.1/"
 

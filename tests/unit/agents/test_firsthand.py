@@ -1,9 +1,9 @@
 """What only the relay tells moves nobody to act: whoever forges it would be believed by all."""
 
 from engine.agents.firsthand import RELAYED_ONLY, firsthand, is_relayed_only
-from engine.cluster.policy import Rules
-from engine.council import IncidentStatus
-from engine.projection.alarms import handed_over
+from engine.consensus.cluster.policy import Rules
+from engine.consensus.state_machine import IncidentStatus
+from engine.incidents.views.alarms import handed_over
 from engine.telemetry.samples import (
     AlertSeen,
     HealthAnswer,

@@ -1,14 +1,19 @@
 """A worker that nobody asks anything, and that a signal has stopped."""
 
-from engine.agents.aftermath import recovered
-from engine.agents.mind import Mind, Now
-from engine.cluster.fleet_manifest import FleetStatus, Manifest, ServiceSpec, ServiceStatus
-from engine.council import Council, IncidentStatus
+from engine.agents.planner import Mind, Now
+from engine.agents.recovery import recovered
+from engine.consensus.cluster.fleet_manifest import (
+    FleetStatus,
+    Manifest,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.consensus.state_machine import Council, IncidentStatus
+from engine.core.types import FaultKind, Generation, RestartService, ServiceName
 from engine.telemetry.samples import StatusSeen
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import FaultKind, Generation, RestartService, ServiceName
 from tests.court import AGENTS, MANIFEST, VERIFIER, Court, signer_of
-from tests.unit.agents.test_mind import Memory
+from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
 WORKER = ServiceName("mailer")

@@ -2,11 +2,11 @@
 
 import pytest
 
-from engine.cluster.policy import Automation, Limits, Rules
-from engine.council import IncidentStatus
-from engine.vocabulary import Elapsed, Frozen, Outdated, Policy, Thawed
+from engine.consensus.cluster.policy import Automation, Limits, Rules
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import Elapsed, Frozen, Outdated, Policy, Thawed
 from tests.court import AGENTS, CHECKOUT, NOT_AFTER_MS, OPERATOR, Court, restart
-from tests.unit.agents.test_mind import IN_TIME_MS, at, mind_of
+from tests.unit.agents.test_planner import IN_TIME_MS, at, mind_of
 
 LATE_MS = NOT_AFTER_MS + 3_600_000
 

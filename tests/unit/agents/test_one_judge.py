@@ -10,7 +10,7 @@ from lab.evaluation import replay
 from lab.evaluation.methods import OWN
 from tests.little_system import ONSET_S, Trouble, records
 from tests.lived_run import BEGIN_S, LivedRun
-from tests.unit.detection.test_kinds_of_fault import killed
+from tests.unit.analysis.detection.test_kinds_of_fault import killed
 
 FAULTS = {
     "slow, and within what users are promised": lambda: records(Trouble("pay", "slow")),

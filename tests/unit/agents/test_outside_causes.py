@@ -3,20 +3,20 @@
 import pytest
 
 from engine.agents import diagnosis, repair_planning
+from engine.agents.broken_links import ill_callers
 from engine.agents.diagnosis import rank
-from engine.agents.for_people import is_for_people
-from engine.agents.ill_links import ill_callers
-from engine.cluster.action_catalogue import plan
-from engine.cluster.catalogues import NEWEST
-from engine.telemetry.samples import LogSeen
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.agents.escalation import is_for_people
+from engine.consensus.cluster.action_catalogue import plan
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.core.types import (
     FaultKind,
     Hypothesis,
     RestartService,
     ServiceName,
     Verdict,
 )
+from engine.telemetry.samples import LogSeen
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, Harm, Ill, ShopStream
 
 LINKS = [(call.caller, call.callee) for call in SHOP.call if SHOP.spec(call.caller) is not None]

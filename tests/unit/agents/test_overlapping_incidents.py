@@ -1,12 +1,12 @@
 """An incident stays open while its own fault lasts, also if another incident affects the service."""
 
-from engine.agents.mind import Now
+from engine.agents.planner import Now
 from engine.agents.scope import causes_of
 from engine.agents.sources import is_well_again
-from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.council import IncidentStatus
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import Generation, ServiceName, Source, SourceKind
 from engine.telemetry.samples import HealthAnswer, HealthSeen, StatusSeen
-from engine.vocabulary import Generation, ServiceName, Source, SourceKind
 from tests.court import AGENTS, MANIFEST, PAYMENTS
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 

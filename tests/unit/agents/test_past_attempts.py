@@ -3,14 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.mind import Mind, Now
 from engine.agents.past_attempts import did_not_hold, spent
-from engine.cluster.dials import Dial
-from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.cluster.genesis import ACTUATOR
-from engine.telemetry.samples import StatusSeen
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.agents.planner import Mind, Now
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.consensus.cluster.runtime_parameters import Dial
+from engine.core.types import (
     Acted,
     Adjust,
     Elapsed,
@@ -22,9 +20,11 @@ from engine.vocabulary import (
     Step,
     Worse,
 )
+from engine.telemetry.samples import StatusSeen
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import DETECTION, MANIFEST, Court, plan_of, restart, roll_back, signer_of
 from tests.shop_stream import Harm, ShopStream
-from tests.unit.agents.test_mind import Memory
+from tests.unit.agents.test_planner import Memory
 
 PAYMENTS = ServiceName("payments")
 LEFT = Generation(pid=5000, started_ms=1_000, release="1.0.0")

@@ -1,8 +1,8 @@
 """Prediction says when something will be used up, only when it is clear, and what heals by itself."""
 
 from engine.agents.prediction import Forecast, expects_recovery, forecasts
+from engine.core.types import ServiceName, Signal, SignalKind
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import ServiceName, Signal, SignalKind
 from tests.shop_stream import CATALOG, SHOP, Harm, ShopStream
 
 

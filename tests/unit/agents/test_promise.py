@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.cluster.complaints import Complaint, ComplaintKind
-from engine.projection.fleet import service_rows
+from engine.consensus.cluster.findings import Complaint, ComplaintKind
+from engine.incidents.views.fleet import service_rows
 from engine.stream.state import Health
 from engine.telemetry.samples import LinkSeen, Observation, StatusSeen
 from engine.telemetry.sliding_window import USERS, SlidingWindow

@@ -6,10 +6,9 @@ import pytest
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
 from engine.agents.repair_fit import FITTING, fits
-from engine.cluster import action_catalogue
-from engine.cluster.catalogues import NEWEST, RELEASED
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.catalogues import NEWEST, RELEASED
+from engine.core.types import (
     Adjust,
     EndSession,
     FaultKind,
@@ -19,6 +18,7 @@ from engine.vocabulary import (
     ServiceName,
     Verdict,
 )
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, Harm, ShopStream
 
 CART, PAYMENTS = ServiceName("cart"), ServiceName("payments")

@@ -4,10 +4,9 @@ from msgspec.structs import replace
 
 from engine.agents.diagnosis import rank
 from engine.agents.repair_planning import RESTART, ROLL_BACK, plan
-from engine.cluster.action_catalogue import objection_to
-from engine.cluster.dials import Blocker
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.consensus.cluster.action_catalogue import objection_to
+from engine.consensus.cluster.runtime_parameters import Blocker
+from engine.core.types import (
     EndSession,
     FaultKind,
     Generation,
@@ -18,6 +17,7 @@ from engine.vocabulary import (
     RollBack,
     ServiceName,
 )
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, Harm, ShopStream
 
 Tried = frozenset[tuple[ServiceName, str]]

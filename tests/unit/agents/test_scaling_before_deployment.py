@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.life import What, follow
+from engine.core.lifecycle import What, follow
 from tests.unit.agents.test_work_in_progress import BEGAN_MS, Site, of_docker
-from tests.unit.orchestrators.test_docker_replicas import created, running
+from tests.unit.remediation.orchestrators.test_docker_replicas import created, running
 
 OLD = [running(it, BEGAN_MS - 600_000) for it in "ab"]
 

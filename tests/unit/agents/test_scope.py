@@ -1,9 +1,9 @@
 """Who may be the cause of an incident, by who calls whom."""
 
 from engine.agents.scope import suspects
-from engine.council import Incident, IncidentStatus
-from engine.council.state import Attempt
-from engine.vocabulary import (
+from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.consensus.state_machine.state import Attempt
+from engine.core.types import (
     AgentId,
     Anomaly,
     Diagnosed,

@@ -3,12 +3,11 @@
 import pytest
 
 from engine.agents.scope import causes_of, scope_of
-from engine.cluster.certificate import certificate_digest
-from engine.cluster.genesis import ACTUATOR
-from engine.cluster.policy import Automation, Rules
-from engine.council import Incident, IncidentStatus
-from engine.telemetry.samples import AlertSeen
-from engine.vocabulary import (
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.consensus.cluster.policy import Automation, Rules
+from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.core.types import (
     Acted,
     Anomaly,
     OutcomeKind,
@@ -19,6 +18,7 @@ from engine.vocabulary import (
     Signal,
     SignalKind,
 )
+from engine.telemetry.samples import AlertSeen
 from tests.court import MANIFEST
 from tests.shop_stream import Harm
 from tests.unit.agents.test_warnings import Swarm

@@ -3,19 +3,19 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.complaints import complaints_of
 from engine.agents.old_logs import logs_a_fault
-from engine.cluster.complaints import ComplaintKind
-from engine.cluster.fleet_manifest import FleetStatus
-from engine.council import IncidentStatus
-from engine.life import Phase
-from engine.orchestrators.docker.replicas import findings
-from engine.orchestrators.docker.state import Container
-from engine.orchestrators.look import Look
+from engine.agents.orchestrator_findings import complaints_of
+from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.lifecycle import Phase
+from engine.remediation.orchestrators.docker.replicas import findings
+from engine.remediation.orchestrators.docker.state import Container
+from engine.remediation.orchestrators.observed_state import Look
 from engine.telemetry.samples import LogSeen
 from tests.unit.agents.test_errors_behind_proxy import BEGAN_MS, PROXY, REDIS, SHOP, Site
 from tests.unit.agents.test_work_in_progress import of_docker, unhealthy
-from tests.unit.orchestrators.test_docker_replicas import iso, running
+from tests.unit.remediation.orchestrators.test_docker_replicas import iso, running
 
 A, B = (running(it, BEGAN_MS - 60_000) for it in "ab")
 

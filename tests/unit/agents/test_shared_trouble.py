@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.council import IncidentStatus
+from engine.consensus.state_machine import IncidentStatus
 from engine.telemetry.samples import HealthAnswer, HealthSeen
 from tests.court import AGENTS, MANIFEST
 from tests.unit.agents.test_exception_surges import LoggedFleet

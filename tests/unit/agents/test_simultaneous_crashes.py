@@ -1,13 +1,13 @@
 """Two unrelated services crash together: a restart is judged by its own service alone."""
 
-from engine.account.making import account_of
-from engine.agents.mind import Now
-from engine.cluster.certificate import certificate_digest
-from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.cluster.genesis import ACTUATOR
-from engine.council import IncidentStatus
+from engine.agents.planner import Now
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import Acted, Generation, OutcomeKind, ServiceName
+from engine.notify.summary.builder import account_of
 from engine.telemetry.samples import StatusSeen
-from engine.vocabulary import Acted, Generation, OutcomeKind, ServiceName
 from tests.court import MANIFEST, PAYMENTS
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 

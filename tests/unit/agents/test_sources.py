@@ -2,14 +2,11 @@
 
 import pytest
 
-from engine.agents.mind import Mind, Now
+from engine.agents.planner import Mind, Now
 from engine.agents.sources import is_well_again
-from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.life import Life, State, Who
-from engine.telemetry.firing_alerts import ALERTS_LAST_MS, LATE_MS
-from engine.telemetry.samples import AlertSeen, HealthAnswer, HealthSeen, LinkSeen, StatusSeen
-from engine.telemetry.sliding_window import USERS, SlidingWindow
-from engine.vocabulary import (
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.core.lifecycle import Life, State, Who
+from engine.core.types import (
     Alteration,
     Altered,
     Cited,
@@ -23,8 +20,11 @@ from engine.vocabulary import (
     Source,
     SourceKind,
 )
+from engine.telemetry.firing_alerts import ALERTS_LAST_MS, LATE_MS
+from engine.telemetry.samples import AlertSeen, HealthAnswer, HealthSeen, LinkSeen, StatusSeen
+from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.court import AGENTS, MANIFEST, PAYMENTS, Court, signer_of
-from tests.unit.agents.test_mind import Memory
+from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
 LONG_AGO_MS = BEGAN_MS - 3_600_000

@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engine.agents.statement_log import MAX_KEPT, StatementFile
-from engine.codec import Malformed
-from engine.vocabulary import Assessed, Digest, IncidentKey, Verdict
+from engine.core.codec import Malformed
+from engine.core.types import Assessed, Digest, IncidentKey, Verdict
 
 
 def answer(number: int, verdict: Verdict = Verdict.ACCEPT) -> Assessed:

@@ -13,9 +13,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from engine.agents.diagnosis import rank
-from engine.codec import encode
+from engine.core.codec import encode
+from engine.core.types import Certified, Diagnosed, Hypothesis, Proposed
 from engine.telemetry.logs import Tail, TemplateCounter
-from engine.telemetry.pages import links_in, service_in
 from engine.telemetry.prometheus import TextReader
 from engine.telemetry.samples import (
     LINK_METRICS,
@@ -25,8 +25,8 @@ from engine.telemetry.samples import (
     LogSeen,
     Observation,
 )
+from engine.telemetry.scrapes import links_in, service_in
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Certified, Diagnosed, Hypothesis, Proposed
 from tests.court import AGENTS
 from tests.shop_stream import SHOP, ShopStream
 from tests.unit.agents.test_warnings import Swarm

@@ -3,9 +3,8 @@
 import pytest
 
 from engine.agents import detection, diagnosis, repair_planning
-from engine.cluster import action_catalogue
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.consensus.cluster import action_catalogue
+from engine.core.types import (
     EndSession,
     FaultKind,
     Hypothesis,
@@ -13,6 +12,7 @@ from engine.vocabulary import (
     ServiceName,
     Verdict,
 )
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, Harm, ShopStream
 
 CATALOG, PAYMENTS = ServiceName("catalog"), ServiceName("payments")

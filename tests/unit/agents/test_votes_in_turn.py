@@ -2,9 +2,11 @@
 
 import pytest
 
-from engine.agents.own_questions import awaited, in_question
-from engine.cluster.policy import DRILL_RULES, Automation, Rules
-from engine.council import Incident, IncidentStatus
+from engine.agents.probe_evidence import awaited, in_question
+from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
+from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.core.types import Policy, ServiceName
+from engine.telemetry.probe_schedule import Ask, Drop, Place, Told, Visits, all_asked_ms
 from engine.telemetry.samples import (
     HealthAnswer,
     HealthSeen,
@@ -14,8 +16,6 @@ from engine.telemetry.samples import (
     StatusSeen,
 )
 from engine.telemetry.sliding_window import USERS, unkept
-from engine.telemetry.turns import Ask, Drop, Place, Told, Visits, all_asked_ms
-from engine.vocabulary import Policy, ServiceName
 from tests.court import AGENTS, DIAGNOSIS, MANIFEST
 from tests.shop_stream import GATEWAY, ShopStream
 from tests.unit.agents.test_several_incidents import ActingSwarm

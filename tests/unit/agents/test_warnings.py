@@ -2,13 +2,12 @@
 
 import pytest
 
-from engine.agents.mind import Mind, Now
-from engine.cluster.certificate import certificate_digest
-from engine.cluster.genesis import ACTUATOR
-from engine.cluster.policy import DRILL_RULES, Automation, Rules
-from engine.council import IncidentStatus
-from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import (
+from engine.agents.planner import Mind, Now
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import (
     Acted,
     AgentId,
     Certified,
@@ -23,9 +22,10 @@ from engine.vocabulary import (
     Warned,
     Worse,
 )
+from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import AGENTS, MANIFEST, PREDICTION, Court, signer_of
 from tests.shop_stream import MOST_FILES, Harm, ShopStream
-from tests.unit.agents.test_mind import Memory
+from tests.unit.agents.test_planner import Memory
 
 CATALOG = ServiceName("catalog")
 FILES = Signal(CATALOG, SignalKind.FILES)

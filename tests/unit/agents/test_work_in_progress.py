@@ -5,13 +5,22 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.mind import Mind, Now
-from engine.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
-from engine.council import IncidentStatus
-from engine.life import ON_DEMAND, Course, Hold, Phase, follow
-from engine.orchestrators.docker.replicas import findings
-from engine.orchestrators.docker.state import Container, look_from_docker
-from engine.orchestrators.look import Look
+from engine.agents.planner import Mind, Now
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.lifecycle import ON_DEMAND, Course, Hold, Phase, follow
+from engine.core.types import (
+    FaultKind,
+    Generation,
+    Hypothesis,
+    Operation,
+    Proposed,
+    RestartService,
+    ServiceName,
+)
+from engine.remediation.orchestrators.docker.replicas import findings
+from engine.remediation.orchestrators.docker.state import Container, look_from_docker
+from engine.remediation.orchestrators.observed_state import Look
 from engine.telemetry.samples import (
     HealthAnswer,
     HealthSeen,
@@ -21,18 +30,9 @@ from engine.telemetry.samples import (
     StatusSeen,
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from engine.vocabulary import (
-    FaultKind,
-    Generation,
-    Hypothesis,
-    Operation,
-    Proposed,
-    RestartService,
-    ServiceName,
-)
 from tests.court import AGENTS, MANIFEST, PAYMENTS, Court, signer_of
-from tests.unit.agents.test_mind import Memory
-from tests.unit.orchestrators.test_docker_replicas import created, iso, running
+from tests.unit.agents.test_planner import Memory
+from tests.unit.remediation.orchestrators.test_docker_replicas import created, iso, running
 
 BEGAN_MS = 1_800_000_000_000
 RUNNING = Look(True, "first", 7, BEGAN_MS - 3_600_000)

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from engine.ledger.snapshot import snapshot_path
-from engine.vocabulary import Summed
+from engine.consensus.ledger.snapshot import snapshot_path
+from engine.core.types import Summed
 from lab.bench.quiet_year import Fold, QuietYear
 
 PERIOD = 64

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from engine.telemetry.adapters.sent_request import read
+from engine.telemetry.adapters.raw_request import read
 from engine.telemetry.service_names import ServiceNames
 from lab.bench.sent_telemetry import NAMES, lines, series, spans
 

@@ -3,7 +3,7 @@
 import pytest
 
 from chaos.drill.byzantine_agent import PROVABLE
-from lab.bench.attacked import Attacked
+from lab.bench.byzantine_committee import Attacked
 from lab.bench.under_attack import BACKUP, FLOOR, KINDS, PRIMARY, delayed, measure
 
 

@@ -4,7 +4,7 @@ import msgspec
 
 from chaos.drill.experiments import files
 from chaos.drill.measurement import RunRecord, nothing_measured
-from lab.comparison.kept_runs import KeptRun
+from lab.comparison.run_store import KeptRun
 
 
 def _releases_in(experiment: str) -> dict[str, str]:

@@ -19,14 +19,14 @@ from chaos.drill.byzantine_agent import (
 )
 from chaos.drill.environment import Traitor
 from chaos.drill.verdict import wrongly_judged
-from engine.bus.memory import MemoryBus
-from engine.codec import decode, encode
+from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.committee import Committee
 from engine.consensus.evidence import conflict
+from engine.consensus.ledger.byzantine_evidence import convicts
 from engine.consensus.messages import Commit, PrePrepare, Proposal, Vote, decode_packet
-from engine.council.contradiction import DOUBLE_ASSESSMENT, contradiction
-from engine.ledger.lie_evidence import convicts
-from engine.vocabulary import Assessed, Convicted, Digest, Signed, Submission, Verdict
+from engine.consensus.state_machine.contradiction import DOUBLE_ASSESSMENT, contradiction
+from engine.core.codec import decode, encode
+from engine.core.types import Assessed, Convicted, Digest, Signed, Submission, Verdict
 from tests.court import AGENTS, CHECKOUT, COMMUNICATION, DETECTION, VERIFIER, Court, signer_of
 from tests.unit.chaos.test_report import PASSED
 

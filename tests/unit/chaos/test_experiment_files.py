@@ -8,8 +8,8 @@ from chaoslib.experiment import ensure_experiment_is_valid, load_experiment
 
 from chaos.drill.experiment_files import FOLDER, filled, parse
 from chaos.drill.experiments import expectation, files
-from chaos.drill.machine import NEEDS, missing
-from engine.codec import Malformed
+from chaos.drill.requirements import NEEDS, missing
+from engine.core.codec import Malformed
 
 FILES = sorted(FOLDER.glob("*.yaml"))
 GOOD = (FOLDER / "bad-deploy.yaml").read_text()

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from chaos.drill.experiment_files import FOLDER, MAX_FILE_BYTES, parse, read_one
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from tests.parser_limits import assert_held_at_its_limit
 
 GOOD = (FOLDER / "leak.yaml").read_bytes()

@@ -7,7 +7,7 @@ import pytest
 
 from chaos.drill.experiments import UnknownExperiment, draw, files
 from chaos.faults.fault import DeployRelease, KillService, LeakFiles
-from engine.vocabulary import FaultKind
+from engine.core.types import FaultKind
 from tests.unit.chaos.drilled import BAD_RELEASES, LEAKING_RELEASES
 
 RELEASED = {

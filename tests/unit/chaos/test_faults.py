@@ -6,7 +6,6 @@ import msgspec
 import pytest
 
 from chaos.drill.experiments import draw, files
-from chaos.faults.codes import CODES, code_of
 from chaos.faults.fault import (
     Configure,
     Crowd,
@@ -34,6 +33,7 @@ from chaos.faults.fault import (
     UseUpFiles,
     WriteLog,
 )
+from chaos.faults.injectors import CODES, code_of
 from chaos.faults.toxics import Toxic
 from tests.unit.chaos.virtual_ground import VirtualGround
 

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from chaos.drill.record import oldest_above
+from chaos.drill.archive import oldest_above
 
 
 def test_the_oldest_runs_are_the_ones_that_go(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ from chaos.drill.measurement import (
     recovery_ns,
     since,
 )
-from chaos.fleet.judge import SECOND_NS, Second, read_probe_log
+from chaos.fleet.slo_evaluation import SECOND_NS, Second, read_probe_log
 
 
 def second(at_s: float, *, bad_at_s: float | None = None) -> Second:

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from chaos.fleet.names import Names
-from chaos.fleet.outer_ground import state_of
+from chaos.fleet.external_target import state_of
+from chaos.fleet.hosts_file import Names
 from chaos.fleet.small_disk import mounts_below
 
 MOUNTS = """\

@@ -9,8 +9,8 @@ import pytest
 
 from chaos.fleet import announce
 from chaos.fleet.announce import MAX_WAITING, Announcer, Voice
-from engine.paths import RunPaths
-from engine.vocabulary import Operation, Probed
+from engine.core.paths import RunPaths
+from engine.core.types import Operation, Probed
 from tests.until import until
 
 

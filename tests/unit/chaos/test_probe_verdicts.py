@@ -1,7 +1,7 @@
 """The SLO probe's verdicts, and when it announces them."""
 
-from chaos.fleet.judge import SECOND_NS, Asked, Colours, Second, judge
-from engine.vocabulary import Probed
+from chaos.fleet.slo_evaluation import SECOND_NS, Asked, Colours, Second, judge
+from engine.core.types import Probed
 
 LATENCY_MS = 1_000
 

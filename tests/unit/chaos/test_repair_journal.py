@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from chaos.fleet.repair_socket import JournalLine, RepairJournal
-from engine.ports import ActionKey, Report
-from engine.vocabulary import Generation, OutcomeKind, RestartService, ServiceName
+from engine.core.interfaces import ActionKey, Report
+from engine.core.types import Generation, OutcomeKind, RestartService, ServiceName
 
 ACTION = RestartService(ServiceName("payments"), Generation(1, 2, "1.0.0"))
 FIRST = ActionKey(b"c" * 32, 0)

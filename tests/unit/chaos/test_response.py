@@ -9,8 +9,8 @@ from chaos.drill.response import (
     needless,
     story_of,
 )
-from engine.council import Happening
-from engine.vocabulary import (
+from engine.consensus.state_machine import Happening
+from engine.core.types import (
     AuthorId,
     Diagnosed,
     FaultKind,

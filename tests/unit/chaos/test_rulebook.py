@@ -5,10 +5,10 @@ from itertools import pairwise
 import pytest
 
 from chaos.fleet.rulebook import LOOKS_MS, Rulebook, back_of, is_paged
-from engine.cluster.action_catalogue import tag_of
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.core.types import ServiceName
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import ServiceName
-from lab.bench.mended_shop import Fault, Lives, MendedShop, Watcher
+from lab.bench.repairable_shop import Fault, Lives, MendedShop, Watcher
 from tests.shop_stream import SHOP, Harm, ShopStream
 
 PAYMENTS, POSTGRES, REDIS = map(ServiceName, ("payments", "postgres", "redis"))

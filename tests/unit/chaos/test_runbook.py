@@ -2,15 +2,15 @@
 
 from pathlib import Path
 
-from chaos.fleet.judge import SECOND_NS, Second
 from chaos.fleet.runbook import LOOKED_AT, PAGED_BY, RECENT_MS, Runbook, deepest_first
-from engine.cluster.fleet_manifest import (
+from chaos.fleet.slo_evaluation import SECOND_NS, Second
+from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     ReleaseChange,
     ServiceStatus,
     read_manifest,
 )
-from engine.vocabulary import Generation, RestartService, RollBack, ServiceName
+from engine.core.types import Generation, RestartService, RollBack, ServiceName
 
 SHOP = Path(__file__).parents[3] / "assets" / "fleets" / "shop.toml"
 NOW_MS = 10 * RECENT_MS

@@ -3,8 +3,8 @@
 import json
 from pathlib import Path
 
-from chaos.drill.announcement import announce, running, withdraw
-from engine.paths import RunPaths
+from chaos.drill.active_marker import announce, running, withdraw
+from engine.core.paths import RunPaths
 
 
 def test_a_drill_is_announced_while_it_runs(tmp_path: Path) -> None:

@@ -11,8 +11,8 @@ from chaos.drill.experiments import draw
 from chaos.drill.run import Drill
 from chaos.faults.fault import Effect
 from chaos.fleet.fault_requests import DrillAnswer, Intervention
-from chaos.fleet.judge import SECOND_NS, Second
-from engine.paths import RunPaths
+from chaos.fleet.slo_evaluation import SECOND_NS, Second
+from engine.core.paths import RunPaths
 
 pytestmark = pytest.mark.usefixtures("hurried")
 

@@ -11,7 +11,7 @@ import toxiproxy
 from aiohttp import ClientSession, web
 
 from chaos.fleet.wiring import LOOPBACK, HeldPorts
-from chaos.link_proxy.front import Front
+from chaos.link_proxy.listener import Front
 from chaos.link_proxy.metrics import Link
 from chaos.link_proxy.toxiproxy_api import Api
 

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from chaos.faults.fault import KillService, Mark
 from chaos.faults.undo import State, UndoEntry, UndoLedger, newest
-from engine.vocabulary import Generation
+from engine.core.types import Generation
 
 FAULT = KillService("payments")
 MARK = Mark(Generation(7, 8, "1.0.0"))

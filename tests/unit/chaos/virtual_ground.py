@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field, replace
 
 from chaos.faults.toxics import Toxic
-from engine.vocabulary import Generation
+from engine.core.types import Generation
 
 QUESTIONS = 30
 BAD = {"1.1.0"}

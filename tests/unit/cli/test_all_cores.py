@@ -8,7 +8,7 @@ from asyncio.subprocess import DEVNULL
 from collections.abc import Iterator
 from pathlib import Path
 
-from engine.cli.cores import spread
+from engine.cli.parallel import spread
 from tests.processes import alive, descendants
 from tests.until import until
 

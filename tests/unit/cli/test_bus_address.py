@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from engine.cli import CommandError, engine
-from engine.cli.part import add_place, add_run_dir, bus_servers, paths_of
+from engine.cli.component import add_place, add_run_dir, bus_servers, paths_of
 
 
 def parsed(*words: str) -> argparse.Namespace:

@@ -9,9 +9,9 @@ from types import ModuleType
 import pytest
 
 import main
-from engine.answering import asking
 from engine.cli import CommandError
 from engine.cli.doctor import Finding, Status, text_of
+from engine.incidents.ask import flow as asking
 
 
 def install_command(monkeypatch: pytest.MonkeyPatch, failure: BaseException | None) -> None:

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.cli.run_folder import run_folder
-from engine.library.library import open_library
-from engine.paths import RunPaths
-from engine.postmortem.index import index_of
-from engine.stream.runs import register
+from engine.cli.instance_config import run_folder
+from engine.core.paths import RunPaths
+from engine.incidents.postmortem.index import index_of
+from engine.incidents.runbooks.keyword_search import open_library
+from engine.stream.local_instances import register
 
 
 def test_one_line_removes_all_of_a_fleet_and_nothing_of_others(

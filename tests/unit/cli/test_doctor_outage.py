@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import doctor_run
+from engine.cli import doctor_instance as doctor_run
 from engine.cli.finding import Finding, Status
 from engine.stream.state import Health, IncidentRow, LinkRow, ScreenState
 

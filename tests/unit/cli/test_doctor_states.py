@@ -4,9 +4,9 @@ import pytest
 
 from engine.cli import doctor_settings
 from engine.cli.finding import Status
-from engine.life import CLEAN, Phase
-from engine.orchestrators.look import Look
-from engine.resources.bindings import Kubernetes, Supervisord
+from engine.core.lifecycle import CLEAN, Phase
+from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.resources.bindings import Kubernetes, Supervisord
 
 
 @pytest.mark.parametrize(

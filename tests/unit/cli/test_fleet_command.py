@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.other_names import other_names
-from engine.paths import RunPaths
-from engine.settings import prepare, read_settings
+from engine.config.loader import prepare, read_settings
+from engine.core.paths import RunPaths
+from engine.telemetry.ignored_services import other_names
 from engine.telemetry.service_names import ServiceNames
 
 SETTINGS = """\

@@ -8,7 +8,7 @@ import pytest
 import structlog
 
 from engine.cli import extras
-from engine.process.logging_setup import log_plain_text, log_to_stderr
+from engine.core.process.logging_setup import log_plain_text, log_to_stderr
 
 
 def test_a_node_at_a_terminal_logs_plain_text(capsys: pytest.CaptureFixture[str]) -> None:

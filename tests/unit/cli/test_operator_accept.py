@@ -8,23 +8,24 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.bus.memory import MemoryBus
-from engine.cli import CommandError, accepting
-from engine.cli.accepting import accept, forget
-from engine.clock import SystemClock
-from engine.codec import Malformed, decode
-from engine.ledger.replay import Replay
-from engine.paths import RunPaths
-from engine.process.supervisor import Supervisor
-from engine.service.agent_replacement import Replacements
-from engine.service.operator_commands import BackChannel
-from engine.stream.afar import Afar
+from engine.cli import CommandError
+from engine.cli import accept_invitation as accepting
+from engine.cli.accept_invitation import accept, forget
+from engine.consensus.bus.memory import MemoryBus
+from engine.consensus.ledger.replay import Replay
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed, decode
+from engine.core.paths import RunPaths
+from engine.core.process.supervisor import Supervisor
+from engine.core.types import AuthorId, Digest, Dismissed, Duty, Invited, Signed, Submission
+from engine.server.agent_replacement import Replacements
+from engine.server.operator_commands import BackChannel
 from engine.stream.hub import open_hub
 from engine.stream.invitation import Invitation
-from engine.stream.outside import listen_at, outside_of
-from engine.stream.remembered import Engines, Known
+from engine.stream.remote import Afar
+from engine.stream.remote_listener import listen_at, outside_of
+from engine.stream.saved_engines import Engines, Known
 from engine.stream.wire import Command, Reply
-from engine.vocabulary import AuthorId, Digest, Dismissed, Duty, Invited, Signed, Submission
 from tests.court import OPERATOR, VERIFIER, Court
 from tests.until import until
 

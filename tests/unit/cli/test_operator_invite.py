@@ -6,14 +6,15 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.actuator.freeze_socket import serve_freeze_socket
 from engine.cli import CommandError, operator
-from engine.cli.asking import Asking
-from engine.cli.order import standing_of
-from engine.cli.which_engine import engine_named
-from engine.cluster.operator_requests import LawStanding
-from engine.stream import afar, runs
-from engine.stream.remembered import Engines
+from engine.cli.engine_selection import engine_named
+from engine.cli.operator_client import Asking
+from engine.cli.submit import standing_of
+from engine.consensus.cluster.operator_requests import LawStanding
+from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.stream import local_instances as runs
+from engine.stream import remote as afar
+from engine.stream.saved_engines import Engines
 from main import make_parser
 from tests.unit.cli.test_policy_command import Run
 

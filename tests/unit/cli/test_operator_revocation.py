@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from engine.cluster.catalogues import NEWEST, RELEASED, Catalogue
-from engine.cluster.constitution import amendments_of
-from engine.vocabulary import Accepted, AuthorId, Dismissed, Duty, Invited
+from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.core.types import Accepted, AuthorId, Dismissed, Duty, Invited
 from tests.court import OPERATOR, OTHER_OPERATOR
-from tests.unit.cluster.test_join_tokens import TOKEN, joined, token
-from tests.unit.places.instance import Instance
+from tests.unit.consensus.cluster.test_join_tokens import TOKEN, joined, token
+from tests.unit.server.nodes.instance import Instance
 
 pytestmark = pytest.mark.timeout(120)
 THIRD = next(it for it in RELEASED if it.fold == 3)

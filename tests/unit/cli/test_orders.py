@@ -5,15 +5,16 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.actuator.freeze_socket import serve_freeze_socket
-from engine.cli import CommandError, order, policy
-from engine.cli.asking import Asking
-from engine.cli.order import have_ordered, standing_of, until_next_epoch
+from engine.cli import CommandError, policy
+from engine.cli import submit as order
+from engine.cli.operator_client import Asking
+from engine.cli.submit import have_ordered, standing_of, until_next_epoch
 from engine.cli.trust import _trust
-from engine.cluster.fleet_manifest import EVERY_REPAIR
-from engine.cluster.operator_requests import LawStanding
+from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR
+from engine.consensus.cluster.operator_requests import LawStanding
+from engine.core.types import CommandId, Configured, Duty, Policy
+from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.stream.commands import Operator
-from engine.vocabulary import CommandId, Configured, Duty, Policy
 from tests.court import COMMUNICATION, OPERATOR
 from tests.unit.cli.test_policy_command import WANTED, Run
 

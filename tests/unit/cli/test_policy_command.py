@@ -6,13 +6,11 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.actuator.freeze_socket import serve_freeze_socket
 from engine.cli import CommandError
 from engine.cli.policy import Ordering, _check_looser, _left_out, in_words
-from engine.clock import SystemClock
-from engine.cluster import genesis as genesis_file
-from engine.cluster.operator_requests import PolicyStanding
-from engine.cluster.policy import (
+from engine.consensus.cluster import genesis as genesis_file
+from engine.consensus.cluster.operator_requests import PolicyStanding
+from engine.consensus.cluster.policy import (
     DRILL_RULES,
     DRY_RULES,
     Handover,
@@ -21,12 +19,14 @@ from engine.cluster.policy import (
     read_rules,
     write_rules,
 )
-from engine.ledger.replay import Replay
-from engine.paths import RunPaths
-from engine.process.supervisor import Supervisor
-from engine.service.agent_replacement import Replacements
-from engine.signing import Ed25519Signer
-from engine.vocabulary import Operation, Submission
+from engine.consensus.ledger.replay import Replay
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.core.process.supervisor import Supervisor
+from engine.core.signing import Ed25519Signer
+from engine.core.types import Operation, Submission
+from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.server.agent_replacement import Replacements
 from tests.court import COMMUNICATION, OPERATOR, OTHER_OPERATOR, VERIFIER, Court
 
 WANTED = Rules(automation=DRILL_RULES.automation, limits=Limits(attempts=2))

@@ -9,7 +9,7 @@ import main
 from engine.cli.doctor import text_of
 from engine.cli.doctor_settings import examine_settings
 from engine.cli.finding import Status
-from engine.url_passwords import mask_url_passwords
+from engine.core.net.url_passwords import mask_url_passwords
 
 PASSWORD = "made-up-password"
 

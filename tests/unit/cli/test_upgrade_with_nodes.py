@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 
 from engine.cli import CommandError, upgrade
-from engine.cluster.catalogues import NEWEST, RELEASED
-from engine.cluster.node_status import NodeInfo
-from engine.places.node_registry import NodeRegistry
+from engine.consensus.cluster.catalogues import NEWEST, RELEASED
+from engine.consensus.cluster.node_status import NodeInfo
+from engine.core.types import AuthorId, Enrolled, Post
+from engine.server.nodes.node_registry import NodeRegistry
 from engine.stream.state import ScreenState
-from engine.vocabulary import AuthorId, Enrolled, Post
 from main import make_parser
 from tests.court import MANIFEST, OPERATOR
-from tests.unit.places.instance import Instance
+from tests.unit.server.nodes.instance import Instance
 
 pytestmark = pytest.mark.timeout(120)
 THIRD = next(it for it in RELEASED if it.fold == 3)

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from chaos.drill.measurement import RunRecord
-from lab.comparison.kept_runs import KeptRun, KeptRuns, Setting, Step
 from lab.comparison.page import write_pages
+from lab.comparison.run_store import KeptRun, KeptRuns, Setting, Step
 from lab.comparison.schedule import POLICIES, Cell
 from tests.unit.chaos.drilled import drilled, kept, never_recovered, quiet
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from lab.comparison.resilience import Held, Weights, read_weights, score_of
 from tests.unit.chaos.drilled import drilled, never_recovered, quiet
 

@@ -10,9 +10,9 @@ import pytest
 
 from chaos.drill.experiments import draw
 from chaos.drill.measurement import ActionTaken, RunRecord
-from engine.codec import Malformed
-from lab.comparison.kept_runs import KeptRuns, Setting, Step
-from lab.comparison.run_story import steps_of
+from engine.core.codec import Malformed
+from lab.comparison.run_store import KeptRuns, Setting, Step
+from lab.comparison.run_timeline import steps_of
 from lab.comparison.schedule import Cell, Task, expected_s, missing, tasks_of
 from lab.comparison.series import Series
 from tests.unit.chaos.drilled import drilled, kept

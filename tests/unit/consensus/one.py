@@ -4,11 +4,11 @@ import asyncio
 from collections.abc import Collection
 from pathlib import Path
 
-from engine.bus.memory import MemoryBus
-from engine.clock import SystemClock
+from engine.consensus.bus.memory import MemoryBus
+from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.runtime import Fold, ReplicaRuntime
-from engine.ledger.sqlite import SqliteLedger
-from engine.vocabulary import AgentId, Entry
+from engine.core.clock import SystemClock
+from engine.core.types import AgentId, Entry
 from tests.unit.consensus.speaking import Speaker
 
 

@@ -16,7 +16,7 @@ from engine.consensus.messages import (
     StableCheckpoint,
     ViewChange,
 )
-from engine.vocabulary import Entry
+from engine.core.types import Entry
 from lab.simulator.members import Members
 
 

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 import pytest
 
-from engine.bus.memory import MemoryBus
-from engine.cluster.quorum import NEW_VIEW_BYTES, view_change_bytes_of
+from engine.consensus.bus.memory import MemoryBus
+from engine.consensus.cluster.quorum import NEW_VIEW_BYTES, view_change_bytes_of
 from engine.consensus.effects import Broadcast, Effect, ReportEvidence, Send, Submit, Trace
 from engine.consensus.evidence import MOST_ORDERED_BYTES
 from engine.consensus.inbox import Inbox
@@ -24,7 +24,7 @@ from engine.consensus.messages import (
 )
 from engine.consensus.serving import MOST_BYTES, EntryServer
 from engine.consensus.settings import Settings, settings_for
-from engine.vocabulary import AgentId, AuthorId, Entry
+from engine.core.types import AgentId, AuthorId, Entry
 from tests.unit.consensus.backup import Backup
 from tests.unit.consensus.speaking import Speaker
 

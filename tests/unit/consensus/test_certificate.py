@@ -8,7 +8,7 @@ import pytest
 from engine.consensus.commit_certificate import Unproven, check_entry, seal_from, verify_seal
 from engine.consensus.digests import chain_after
 from engine.consensus.messages import Status
-from engine.vocabulary import Entry
+from engine.core.types import Entry
 from tests.unit.consensus.speaking import Speaker
 
 CHAIN, OTHER = bytes([1] * 32), bytes([2] * 32)

@@ -5,13 +5,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from engine.cluster.charter import Charter
-from engine.cluster.genesis import Genesis
-from engine.codec import decode, encode
+from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Refused
+from engine.consensus.frame_cache import MEANING_BYTES, Readings
 from engine.consensus.messages import Prepare
-from engine.consensus.readings import MEANING_BYTES, Readings
-from engine.vocabulary import Signed
+from engine.core.codec import decode, encode
+from engine.core.types import Signed
 from lab.simulator.members import Members
 
 ZERO = bytes(32)

@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engine.consensus.clients import REMEMBERED_PER_AUTHOR, ClientTable, Pending
-from engine.vocabulary import AuthorId
+from engine.core.types import AuthorId
 from lab.simulator.members import OPERATOR
 from tests.unit.consensus.speaking import Speaker
 

@@ -3,8 +3,8 @@
 import pytest
 
 from engine.consensus.committee import Refused
-from engine.signing import Domain
-from engine.vocabulary import AuthorId
+from engine.core.signing import Domain
+from engine.core.types import AuthorId
 from lab.simulator.members import OPERATOR, HashSigner
 from tests.unit.consensus.speaking import Speaker
 

@@ -2,16 +2,16 @@
 
 import pytest
 
-from engine.cluster.charter import Charter, claim
-from engine.cluster.policy import Limits, Rules
-from engine.codec import encode
 from engine.consensus.checkpoint import Diverged
+from engine.consensus.cluster.epoch_changes import Charter, claim
+from engine.consensus.cluster.policy import Limits, Rules
 from engine.consensus.effects import Began
 from engine.consensus.epochs import Epochs
 from engine.consensus.resume import begun_by, first_with
 from engine.consensus.settings import Settings
-from engine.signing import Domain
-from engine.vocabulary import CommandId, Configured, Replaced, Signed, Submission
+from engine.core.codec import encode
+from engine.core.signing import Domain
+from engine.core.types import CommandId, Configured, Replaced, Signed, Submission
 from lab.simulator.members import OPERATOR, HashSigner
 from tests.unit.consensus.speaking import Speaker
 

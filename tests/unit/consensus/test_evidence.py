@@ -2,9 +2,8 @@
 
 import pytest
 
-from engine.cluster.charter import Charter
-from engine.cluster.genesis import Member
-from engine.codec import decode, encode
+from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.genesis import Member
 from engine.consensus.evidence import (
     MOST_ORDERED_BYTES,
     Contradiction,
@@ -18,8 +17,9 @@ from engine.consensus.evidence import (
 )
 from engine.consensus.messages import Checkpoint, Ordered, Status
 from engine.consensus.settings import Settings
-from engine.signing import Domain
-from engine.vocabulary import AgentId, AuthorId, Convicted, Signed, Submission
+from engine.core.codec import decode, encode
+from engine.core.signing import Domain
+from engine.core.types import AgentId, AuthorId, Convicted, Signed, Submission
 from lab.simulator.members import OPERATOR
 from tests.unit.consensus.speaking import Speaker
 

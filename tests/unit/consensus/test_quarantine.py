@@ -30,7 +30,7 @@ from engine.consensus.messages import (
 from engine.consensus.replica import Replica
 from engine.consensus.resume import Resume
 from engine.consensus.settings import Settings
-from engine.vocabulary import AgentId, Entry
+from engine.core.types import AgentId, Entry
 from tests.unit.consensus.speaking import Speaker
 
 A, B = bytes([1] * 32), bytes([2] * 32)

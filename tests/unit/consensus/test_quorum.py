@@ -4,7 +4,7 @@ from itertools import combinations
 
 import pytest
 
-from engine.cluster.quorum import (
+from engine.consensus.cluster.quorum import (
     most_checkpoint_period_of,
     most_replicas_of,
     quorum_of,

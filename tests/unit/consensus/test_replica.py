@@ -32,7 +32,7 @@ from engine.consensus.messages import (
 from engine.consensus.replica import Replica
 from engine.consensus.resume import Resume
 from engine.consensus.settings import Settings, settings_for
-from engine.vocabulary import AgentId, AuthorId
+from engine.core.types import AgentId, AuthorId
 from tests.unit.consensus.backup import Backup
 from tests.unit.consensus.speaking import Speaker
 

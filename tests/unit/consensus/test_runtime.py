@@ -8,26 +8,26 @@ from pathlib import Path
 
 import pytest
 
-from engine.bus.memory import MemoryBus
-from engine.clock import SystemClock
-from engine.cluster.charter import Changes, claim
-from engine.cluster.genesis import Genesis
-from engine.codec import decode, encode
 from engine.consensus.announce import Announced, LedgerFetch
+from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.client import MOST_WAITING, Overloaded, Submitter
 from engine.consensus.clients import ClientTable
+from engine.consensus.cluster.epoch_changes import Changes, claim
+from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.effects import Began
+from engine.consensus.ledger.follower import LedgerFollower
+from engine.consensus.ledger.sqlite import SqliteLedger
+from engine.consensus.ledger.verify import verify_ledger
 from engine.consensus.messages import Checkpoint, Ordered, Proposal
 from engine.consensus.runtime import Fold, ReplicaRuntime
 from engine.consensus.settings import Settings
 from engine.consensus.vote_log import VoteLog
-from engine.files import FULL_BYTES
-from engine.ledger.follower import LedgerFollower
-from engine.ledger.sqlite import SqliteLedger
-from engine.ledger.verify import verify_ledger
-from engine.process.disk_room import Room
-from engine.signing import Domain, Verifier
-from engine.vocabulary import (
+from engine.core.clock import SystemClock
+from engine.core.codec import decode, encode
+from engine.core.io.files import FULL_BYTES
+from engine.core.process.disk_space import Room
+from engine.core.signing import Domain, Verifier
+from engine.core.types import (
     AgentId,
     CommandId,
     Entry,
@@ -393,7 +393,7 @@ async def test_votes_stop_while_the_disk_is_full_and_go_on_when_it_is_not(
 ) -> None:
     """Nothing of what could not be written is left behind, and nobody has to start anything again."""
     free = [0]
-    monkeypatch.setattr("engine.process.disk_room.LOOK_EVERY_S", 0.01)
+    monkeypatch.setattr("engine.core.process.disk_space.LOOK_EVERY_S", 0.01)
     for runtime in four.runtimes.values():
         monkeypatch.setattr(runtime, "_room", Room(four.folder, lambda _: free[0]))
 
@@ -421,7 +421,7 @@ async def test_a_vote_that_hits_the_end_of_the_disk_is_written_once_there_is_roo
             raise OSError(errno.EDQUOT, "Disk quota exceeded")
         return write(file, data)
 
-    monkeypatch.setattr("engine.process.disk_room.LOOK_EVERY_S", 0.01)
+    monkeypatch.setattr("engine.core.process.disk_space.LOOK_EVERY_S", 0.01)
     monkeypatch.setattr("engine.consensus.vote_log.os.write", short_of_room)
     async with asyncio.timeout(20):
         await four.submitter().submit(_freeze("x"))

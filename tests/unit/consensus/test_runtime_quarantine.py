@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from engine.codec import encode
 from engine.consensus.messages import Entries
+from engine.core.codec import encode
 from tests.unit.consensus.one import One
 from tests.unit.consensus.speaking import Speaker
 from tests.until import until

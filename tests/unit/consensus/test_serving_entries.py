@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 
-from engine.bus.memory import MemoryBus
-from engine.codec import decode
+from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.messages import Entries
 from engine.consensus.serving import EntryServer
-from engine.vocabulary import AgentId, AuthorId, Entry
+from engine.core.codec import decode
+from engine.core.types import AgentId, AuthorId, Entry
 
 
 class Gone:

@@ -1,12 +1,12 @@
 """A primary that is slow but never silent is given up, and honest slowness does not rotate for ever."""
 
-from engine.codec import encode
 from engine.consensus.effects import Broadcast, Effect, Receive, Submit, Tick
 from engine.consensus.messages import Entries, ViewChange, Vote, decode_packet
 from engine.consensus.pace import Pace
 from engine.consensus.replica import Replica
 from engine.consensus.resume import Resume
 from engine.consensus.settings import Settings
+from engine.core.codec import encode
 from tests.unit.consensus.speaking import Speaker
 
 SETTINGS = Settings(checkpoint_period=64)

@@ -4,14 +4,14 @@ from collections.abc import Sequence
 
 import pytest
 
-from engine.codec import encode
 from engine.consensus.committee import Committee
 from engine.consensus.effects import Effect, Receive, ReportEvidence, Tick
 from engine.consensus.messages import Commit, Prepare, Proposal
 from engine.consensus.replica import Replica
 from engine.consensus.resume import Resume
 from engine.consensus.settings import Settings
-from engine.signing import Domain
+from engine.core.codec import encode
+from engine.core.signing import Domain
 from lab.simulator.members import HashVerifier
 from tests.unit.consensus.speaking import Speaker
 

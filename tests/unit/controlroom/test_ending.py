@@ -10,8 +10,8 @@ import pytest
 from controlroom.cli.console import until_left
 from controlroom.console.app import ConsoleApp
 from engine.cli.launch import _how_it_ended
-from engine.paths import RunPaths
-from engine.stream.runs import Place
+from engine.core.paths import RunPaths
+from engine.stream.local_instances import Place
 
 
 async def test_a_console_that_is_asked_to_end_leaves_as_if_by_its_key(tmp_path, monkeypatch):

@@ -15,14 +15,14 @@ from controlroom.console.plain_fleets import Told
 from controlroom.shared.fleet_poller import Fleet, FleetPoller
 from controlroom.shared.fleets import FleetRow, Reached, Standing, row_of, worst_first
 from controlroom.shared.known_fleets import KnownFleets
-from engine.paths import RunPaths
+from engine.core.paths import RunPaths
+from engine.core.types import AuthorId, Digest
 from engine.stream.connection import LinkEvent, Received, Waiting
 from engine.stream.link import Wish
-from engine.stream.remembered import Engines, Known
-from engine.stream.runs import register
+from engine.stream.local_instances import register
+from engine.stream.saved_engines import Engines, Known
 from engine.stream.state import Health, IncidentRow, ScreenState
 from engine.stream.wire import Snapshot
-from engine.vocabulary import AuthorId, Digest
 from tests import story
 from tests.console.test_console import Stage, waiting_plan
 from tests.unit.controlroom.test_keymap_and_command import _args

@@ -4,7 +4,7 @@ from engine.telemetry.context import Page
 from engine.telemetry.history import History
 from engine.telemetry.records import LogRecord
 from lab.evaluation.baselines.events import alert_service, spans_and_logs, spans_and_warnings
-from lab.evaluation.senses import Question
+from lab.evaluation.method_types import Question
 
 ONSET_S, NOW_S = 1_005.0, 1_305.0
 TOLD = Question(ONSET_S, NOW_S, told=True)

@@ -7,12 +7,13 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from engine.codec import Malformed
-from lab.evaluation import single_series, truth
+from engine.core.codec import Malformed
+from lab.evaluation import ground_truth as truth
+from lab.evaluation import single_series
 from lab.evaluation.calibration import calibration, fitted
 from lab.evaluation.folds import folds, system_of
+from lab.evaluation.ground_truth import Case, Named, Said, Sounded
 from lab.evaluation.pairing import POOLED, Pair, gates, table
-from lab.evaluation.truth import Case, Named, Said, Sounded
 from main import main
 from tests.recordings import write_recording
 

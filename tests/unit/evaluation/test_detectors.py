@@ -9,13 +9,13 @@ import pytest
 from engine.telemetry.context import Limit
 from engine.telemetry.recording import Recording
 from engine.telemetry.records import Point, Span
+from lab.evaluation.anomalies import Signs
 from lab.evaluation.baselines.detectors import EwmaZ, PredictLinear
+from lab.evaluation.ground_truth import Case, Said, Sounded, Truth
+from lab.evaluation.method_types import Alarm, Forecast
+from lab.evaluation.method_types import Detector as AnyWatch
 from lab.evaluation.own_detector import OwnDetector
-from lab.evaluation.senses import Alarm, Forecast
-from lab.evaluation.senses import Detector as AnyWatch
-from lab.evaluation.signs import Signs
 from lab.evaluation.strengths import opened
-from lab.evaluation.truth import Case, Said, Sounded, Truth
 
 STEP_S = 60.0
 

@@ -11,13 +11,13 @@ from msgspec.structs import replace
 from engine.agents.detection import alarmed, anomalies
 from engine.agents.diagnosis import rank
 from engine.telemetry import recording
+from engine.telemetry.buffer import Tape, reach
 from engine.telemetry.observations_to_records import records_of
 from engine.telemetry.recorder import cut
 from engine.telemetry.records import LogRecord, Point
 from engine.telemetry.records_to_observations import RecordsToObservations
 from engine.telemetry.samples import HealthSeen, LinkSeen, Missed, StatusSeen
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.telemetry.tape import Tape, reach
 from lab.evaluation import replay
 from lab.evaluation.methods import OWN
 from tests.shop_stream import SHOP, Harm, ShopStream

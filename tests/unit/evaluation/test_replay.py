@@ -6,8 +6,8 @@ from pathlib import Path
 from engine.telemetry.history import History
 from engine.telemetry.recording import Told, known_at_s, read
 from engine.telemetry.records import Point
+from lab.evaluation.method_types import Alarm, Answer, Forecast, Method, Question, Ranked
 from lab.evaluation.replay import play
-from lab.evaluation.senses import Alarm, Answer, Forecast, Method, Question, Ranked
 from tests.recordings import span, write_recording
 
 SAMPLES = [(60.0 * minute, "a", "cpu", float(minute)) for minute in range(30)]

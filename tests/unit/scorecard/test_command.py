@@ -6,7 +6,7 @@ import re
 import pytest
 
 import main
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from lab.scorecard.fleets import FaultScene, fleet_names, load_fleet
 from lab.scorecard.results import ResultStore, SceneResult
 from tests.unit.scorecard.test_judge import recording, reported

@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.service.replay import read_recording
+from engine.incidents.replay import read_recording
+from engine.notify.channel import Act, Letter
+from engine.notify.json_payload import body_of
+from engine.notify.message import Message, Stage
 from engine.stream.state import TimelineEntry
-from engine.teller.event import body_of
-from engine.teller.message import Message, Stage
-from engine.teller.way import Act, Letter
 from lab.scorecard.observations import Observations
 
 LEDGER = Path(__file__).parents[3] / "assets" / "incidents" / "kill-payments" / "ledger.sqlite"

@@ -1,8 +1,8 @@
 """Takes apart the bytes that a hub writes, as a client's library would."""
 
-from engine.stream.fold import fold
 from engine.stream.frames import read_message
 from engine.stream.state import ScreenState
+from engine.stream.state_delta import fold
 from engine.stream.wire import Delta, ServerMessage, Snapshot
 
 

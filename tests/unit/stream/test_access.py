@@ -13,9 +13,9 @@ from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.typing import Origin, Subprotocol
 
-from engine.codec import Malformed
-from engine.stream.access import Grant, Listen, Scope, check, shown_token, sign
-from engine.stream.certificates import make_certificate
+from engine.core.codec import Malformed
+from engine.core.net.access import Grant, Listen, Scope, check, shown_token, sign
+from engine.core.net.certificates import make_certificate
 from engine.stream.hub import Hub
 from engine.stream.link import Target
 from engine.stream.wire import (

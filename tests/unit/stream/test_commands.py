@@ -4,13 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.cluster import genesis as constitution
-from engine.cluster.genesis import Genesis, Member
-from engine.codec import NO_DIGEST, decode
-from engine.signing import Domain, Ed25519Signer, Ed25519Verifier, KeyFileError
-from engine.stream.commands import Operator, Shown
-from engine.stream.wire import Command
-from engine.vocabulary import (
+from engine.consensus.cluster import genesis as constitution
+from engine.consensus.cluster.genesis import Genesis, Member
+from engine.core.codec import NO_DIGEST, decode
+from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier, KeyFileError
+from engine.core.types import (
     AgentId,
     Approved,
     AuthorId,
@@ -27,6 +25,8 @@ from engine.vocabulary import (
     Thawed,
     UndoRequested,
 )
+from engine.stream.commands import Operator, Shown
+from engine.stream.wire import Command
 
 SIGNER = Ed25519Signer.from_seed(b"o" * 32)
 CLUSTER = Digest(b"c" * 32)

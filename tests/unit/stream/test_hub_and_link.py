@@ -18,9 +18,10 @@ from websockets.exceptions import ConnectionClosed, InvalidMessage, InvalidStatu
 from websockets.typing import Origin, Subprotocol
 
 from controlroom.console.plain_text import tell
-from engine.clock import SystemClock
-from engine.codec import Malformed
-from engine.paths import RunPaths
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.net.token import load_or_create_token, read_token
+from engine.core.paths import RunPaths
 from engine.stream.connection import (
     Answered,
     Connected,
@@ -31,9 +32,8 @@ from engine.stream.connection import (
 )
 from engine.stream.hub import Hub, open_hub
 from engine.stream.link import Link, NotConnected, NotFound, Target, Wish, check_address
-from engine.stream.runs import Place, register, target_of
+from engine.stream.local_instances import Place, register, target_of
 from engine.stream.state import ScreenState
-from engine.stream.token import load_or_create_token, read_token
 from engine.stream.wire import (
     BINARY,
     JSON,

@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
+from engine.core.types import AuthorId, Digest
 from engine.stream.invitation import Invitation, address_of, read_invitation
-from engine.vocabulary import AuthorId, Digest
 
 CLUSTER, SEED, PRINT = Digest(b"c" * 32), b"s" * 32, b"p" * 32
 

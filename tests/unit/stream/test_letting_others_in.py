@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.paths import RunPaths
-from engine.stream import outside
-from engine.stream.access import Listen
-from engine.stream.outside import let_others_in, listen_at, outside_of
+from engine.core.net.access import Listen
+from engine.core.paths import RunPaths
+from engine.stream import remote_listener as outside
+from engine.stream.remote_listener import let_others_in, listen_at, outside_of
 from tests.until import until
 
 

@@ -12,9 +12,9 @@ from websockets.asyncio.client import connect
 from websockets.exceptions import ConnectionClosed
 from websockets.typing import Subprotocol
 
+from engine.core.net.access import Listen
+from engine.core.net.certificates import make_certificate
 from engine.stream import peer as peer_module
-from engine.stream.access import Listen
-from engine.stream.certificates import make_certificate
 from engine.stream.hub import Hub
 from engine.stream.link import Target
 from engine.stream.tls import Tls, server_context

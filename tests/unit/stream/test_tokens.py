@@ -13,12 +13,12 @@ from websockets.asyncio.client import connect
 from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.typing import Subprotocol
 
-from engine.codec import Malformed
-from engine.paths import RunPaths
-from engine.stream.access import Grant, Scope, check
+from engine.core.codec import Malformed
+from engine.core.net.access import Grant, Scope, check
+from engine.core.net.token import load_or_create_token, read_token
+from engine.core.paths import RunPaths
 from engine.stream.hub import open_hub
-from engine.stream.issued import Issued, read_revoked
-from engine.stream.token import load_or_create_token, read_token
+from engine.stream.issued_tokens import Issued, read_revoked
 from engine.stream.wire import (
     JSON,
     Command,

@@ -5,7 +5,7 @@ import random
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from engine.clock import SystemClock
+from engine.core.clock import SystemClock
 from engine.stream.connection import Happened, LinkEvent, Received, Waiting
 from engine.stream.link import Link, Target, Wish
 

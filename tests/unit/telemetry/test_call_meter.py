@@ -7,18 +7,18 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from engine.agents.detection import anomalies
-from engine.cluster.fleet_manifest import (
+from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
     Manifest,
     Objective,
     ServiceSpec,
 )
+from engine.core.types import ServiceName, SignalKind
 from engine.telemetry.calls.lateness import LEAST_MS as LAG_MS
 from engine.telemetry.calls.meter import SPANS_SILENT_MS, CallMeter
 from engine.telemetry.records import Span, SpanKind
 from engine.telemetry.samples import LinkSeen
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import ServiceName, SignalKind
 
 START_MS = 1_800_000_000_000
 KINDS = {

@@ -10,13 +10,13 @@ import msgspec
 import pytest
 from aiohttp import web
 
-from engine.clock import SystemClock
-from engine.cluster.fleet_manifest import Endpoints, FleetStatus, ServiceEndpoints
+from engine.consensus.cluster.fleet_manifest import Endpoints, FleetStatus, ServiceEndpoints
+from engine.core.clock import SystemClock
+from engine.core.types import ServiceName
 from engine.telemetry.collector import Collector
 from engine.telemetry.prometheus import MAX_PAGE_BYTES
 from engine.telemetry.samples import HealthAnswer, LogSeen, Observation
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import ServiceName
 from tests.shop_stream import SHOP, ShopStream
 
 pytestmark = pytest.mark.usefixtures("hurried")

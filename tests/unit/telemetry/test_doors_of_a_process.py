@@ -6,11 +6,11 @@ from socket import create_server
 
 import pytest
 
-from engine import live_telemetry
-from engine.clock import SystemClock
-from engine.live_telemetry import Sources
-from engine.paths import RunPaths
-from engine.settings import Doors, Settings
+from engine.config.loader import Doors, Settings
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.server import live_telemetry
+from engine.server.live_telemetry import Sources
 
 
 async def test_a_door_opens_once_its_port_is_free_and_all_else_goes_on(

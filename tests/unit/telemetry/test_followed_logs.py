@@ -5,9 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.clock import SystemClock
-from engine.log_sources import LogSources
-from engine.settings import LogFile, Settings
+from engine.config.loader import LogFile, Settings
+from engine.core.clock import SystemClock
+from engine.core.types import ServiceName
+from engine.server.log_sources import LogSources
 from engine.telemetry.adapters.log_lines import Format, read
 from engine.telemetry.followed_logs import FollowedLogs
 from engine.telemetry.logs import Tail, TemplateCounter
@@ -15,7 +16,6 @@ from engine.telemetry.records import LogRecord
 from engine.telemetry.samples import LogSeen
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
-from engine.vocabulary import ServiceName
 from tests.court import MANIFEST
 
 AT = b"2026-05-27T01:50:36.912345678Z"

@@ -7,10 +7,10 @@ from socket import create_server
 import aiohttp
 import pytest
 
-from engine.clock import SystemClock
-from engine.live_telemetry import Sources
-from engine.paths import RunPaths
-from engine.settings import Doors, Settings
+from engine.config.loader import Doors, Settings
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.server.live_telemetry import Sources
 from engine.telemetry.samples import AlertSeen
 from engine.telemetry.sender_token import agent_token, sender_token
 from tests.until import until

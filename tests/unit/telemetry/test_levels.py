@@ -3,16 +3,16 @@
 from pathlib import Path
 
 from engine.agents.prediction import forecasts
-from engine.clock import SystemClock
-from engine.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
-from engine.live_telemetry import Sources
-from engine.paths import RunPaths
-from engine.settings import Bound, Settings
+from engine.config.loader import Bound, Settings
+from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.core.types import ServiceName, SignalKind
+from engine.server.live_telemetry import Sources
 from engine.telemetry.observations_to_records import records_of
 from engine.telemetry.records import Kind, Point
 from engine.telemetry.samples import LevelSeen, Observation
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import ServiceName, SignalKind
 
 ORDERS = ServiceName("orders")
 FLEET = Manifest(

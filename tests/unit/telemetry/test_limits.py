@@ -5,14 +5,14 @@ import json
 
 import pytest
 
-from engine.bounded_json import TooMuch
+from engine.core.io.bounded_json import TooMuch
 from engine.telemetry import known_causes, templates
 from engine.telemetry.adapters import alertmanager, log_lines, otlp, otlp_spans, prometheus_api
 from engine.telemetry.adapters.cloudwatch import MAX_ALARM_VALUES, alarm_in
 from engine.telemetry.adapters.log_lines import MAX_LINE_BYTES
 from engine.telemetry.adapters.otlp import MAX_PARTS, MAX_RECORDS, MAX_ROWS, MAX_VALUES, Signal
 from engine.telemetry.adapters.prometheus_api import Query
-from engine.telemetry.adapters.sent_request import (
+from engine.telemetry.adapters.raw_request import (
     MAX_UNPACKED_BYTES,
     SentRequest,
     TurnedAway,

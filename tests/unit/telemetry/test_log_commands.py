@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from engine.actuator import shared_log
-from engine.actuator.log_socket import serve_log_socket
-from engine.clock import SystemClock
-from engine.log_sources import LogSources
-from engine.orchestrators.kubernetes.logs import follow
-from engine.paths import RunPaths
-from engine.resources.bindings import Kubernetes, Systemd
-from engine.settings import LogFile, Settings
+from engine.config.loader import LogFile, Settings
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.remediation.orchestrators.kubernetes.logs import follow
+from engine.remediation.resources.bindings import Kubernetes, Systemd
+from engine.server import shared_log
+from engine.server.log_socket import serve_log_socket
+from engine.server.log_sources import LogSources
 from engine.telemetry import log_commands
 from engine.telemetry.actuator_logs import log_of_actuator
 from engine.telemetry.adapters.log_lines import Format

@@ -4,16 +4,16 @@ from itertools import pairwise
 
 import pytest
 
-from engine.cluster.fleet_manifest import (
+from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
     Manifest,
     Objective,
     ServiceSpec,
 )
+from engine.core.types import ServiceName
 from engine.telemetry.calls.meter import CallMeter
 from engine.telemetry.records import Kind, Point, Span, SpanKind
 from engine.telemetry.samples import LinkSeen
-from engine.vocabulary import ServiceName
 
 START_S = 1_800_000_000
 FLEET = Manifest(

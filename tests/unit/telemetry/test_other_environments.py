@@ -4,12 +4,12 @@ import json
 
 import pytest
 
-from engine.clock import SystemClock
-from engine.codec import Malformed
-from engine.live_telemetry import Sources
-from engine.paths import RunPaths
-from engine.projection.coverage import source_rows
-from engine.settings import read_settings
+from engine.config.loader import read_settings
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.incidents.views.coverage import source_rows
+from engine.server.live_telemetry import Sources
 from engine.stream.state import Health
 from engine.telemetry.adapters import alertmanager, otlp, prometheus_api
 from engine.telemetry.adapters.prometheus_settings import Query

@@ -5,23 +5,23 @@ from pathlib import Path
 
 from structlog.testing import capture_logs
 
-from engine.clock import SystemClock
-from engine.cluster.fleet_manifest import (
+from engine.config.loader import Bound, Settings
+from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
     Manifest,
     Objective,
     ServiceSpec,
 )
-from engine.live_telemetry import Sources
-from engine.paths import RunPaths
-from engine.settings import Bound, Settings
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.core.types import ServiceName, SignalKind
+from engine.server.live_telemetry import Sources
 from engine.telemetry import recording
+from engine.telemetry.buffer import Tape, reach
 from engine.telemetry.history import History
 from engine.telemetry.recorder import cut
 from engine.telemetry.records import Alert, Kind, LogRecord, Point, Record, Span, SpanKind
 from engine.telemetry.samples import AlertSeen, LevelSeen, LinkSeen, LogSeen, Observation
-from engine.telemetry.tape import Tape, reach
-from engine.vocabulary import ServiceName, SignalKind
 
 AT_MS = 1_800_000_000_000
 AT = AT_MS / 1_000

@@ -5,12 +5,12 @@ from collections.abc import Iterable, Sequence
 import pytest
 
 from engine.agents.detecting_window import window_of
-from engine.detection.detector import Detector
+from engine.analysis.detection.detector import Detector
+from engine.telemetry.active_anomalies import StandingSign
 from engine.telemetry.history import History
 from engine.telemetry.records import LogRecord, Point, Span
 from engine.telemetry.samples import LogSeen
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.telemetry.standing_signs import StandingSign
 from tests.little_system import CALLS, END_S, SERVICES, STEP_S, Trouble, records
 from tests.lived_run import FLEET
 

@@ -5,15 +5,15 @@ from pathlib import Path
 import pytest
 
 from engine.cli.record import moment, seconds
-from engine.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
-from engine.codec import Malformed
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
+from engine.core.codec import Malformed
+from engine.core.types import ServiceName
 from engine.telemetry import recording
+from engine.telemetry.buffer import MAX_PER_SECOND, Tape, reach
 from engine.telemetry.observations_to_records import records_of
 from engine.telemetry.recorder import cut
 from engine.telemetry.records import LogRecord, Point, Span
 from engine.telemetry.samples import HealthAnswer, HealthSeen, LinkSeen, LogSeen, Missed, StatusSeen
-from engine.telemetry.tape import MAX_PER_SECOND, Tape, reach
-from engine.vocabulary import ServiceName
 from tests.shop_stream import SHOP
 
 START = 1_700_000_000

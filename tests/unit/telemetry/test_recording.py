@@ -9,7 +9,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from engine.telemetry.recording import find, known_at_s, read
 from engine.telemetry.records import LogRecord, Point, Span
 from tests.recordings import log, span, write_lines, write_recording

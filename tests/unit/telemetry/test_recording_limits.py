@@ -11,8 +11,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from engine.telemetry import recording
+from engine.telemetry.buffer import MAX_PER_SECOND, MAX_PIECE_BYTES, Piece, Tape, pieces
 from engine.telemetry.recording import (
     HEADER,
     LOGS,
@@ -23,7 +24,6 @@ from engine.telemetry.recording import (
     read,
 )
 from engine.telemetry.records import Point
-from engine.telemetry.tape import MAX_PER_SECOND, MAX_PIECE_BYTES, Piece, Tape, pieces
 from tests.parser_limits import assert_held_at_its_limit
 
 ZEROS = gzip.compress(b" " * (1 << 20))

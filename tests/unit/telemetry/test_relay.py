@@ -3,7 +3,7 @@
 import asyncio
 from pathlib import Path
 
-from engine.telemetry.adapters.sent_request import SentRequest, read
+from engine.telemetry.adapters.raw_request import SentRequest, read
 from engine.telemetry.provenance import DIRECT_LASTS_MS, SentDirectly
 from engine.telemetry.records import Alert, LogRecord, Span
 from engine.telemetry.relay import MAX_ALERTS, MAX_WAITING_BYTES, Relay, Waiting, relayed

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.codec import Malformed
-from engine.paths import RunPaths
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
 from engine.telemetry.sender_token import sender_token
 
 TOKEN = "s" * 40

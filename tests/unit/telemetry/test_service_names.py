@@ -2,12 +2,12 @@
 
 import pytest
 
-from engine.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
-from engine.ingest import Ingest, Sinks
+from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
+from engine.core.types import ServiceName
+from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.records import LogRecord
 from engine.telemetry.samples import LogSeen, Observation
 from engine.telemetry.service_names import MAX_CACHED, ServiceNames
-from engine.vocabulary import ServiceName
 
 NAMES = ServiceNames(["order-service", "payments", "shop-tax", "shoptax", "10001"])
 

@@ -2,8 +2,11 @@
 
 import msgspec
 
-from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.telemetry.pages import links_in, service_in, status_in
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.core.types import (
+    Generation,
+    ServiceName,
+)
 from engine.telemetry.prometheus import TextReader
 from engine.telemetry.samples import (
     LINK_METRICS,
@@ -16,6 +19,7 @@ from engine.telemetry.samples import (
     ServiceSeen,
     StatusSeen,
 )
+from engine.telemetry.scrapes import links_in, service_in, status_in
 from engine.telemetry.series import SPAN_MS, LinkSeries
 from engine.telemetry.sliding_window import (
     MAX_ANSWERS,
@@ -24,10 +28,6 @@ from engine.telemetry.sliding_window import (
     STALE_MS,
     USERS,
     SlidingWindow,
-)
-from engine.vocabulary import (
-    Generation,
-    ServiceName,
 )
 from tests.shop_stream import SHOP, START_MS, ShopStream
 

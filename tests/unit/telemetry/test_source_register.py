@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from engine.projection.coverage import silent_sources, source_rows
+from engine.incidents.views.coverage import silent_sources, source_rows
 from engine.stream.state import Health
 from engine.telemetry.adapters.log_lines import Format
 from engine.telemetry.followed_logs import FollowedLog, FollowedLogs

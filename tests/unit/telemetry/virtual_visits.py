@@ -5,8 +5,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from random import Random
 
+from engine.telemetry.probe_schedule import Ask, Drop, Place, Told, Visits
 from engine.telemetry.samples import HealthAnswer
-from engine.telemetry.turns import Ask, Drop, Place, Told, Visits
 
 LOOK_MS = 250
 TICK_MS = 50

@@ -3,7 +3,7 @@
 from collections import Counter
 from itertools import pairwise
 
-from controlroom.window.chores import LABELS_S, LONGEST_S, PANELS_S, Chore, Chores
+from controlroom.window.frame_tasks import LABELS_S, LONGEST_S, PANELS_S, Chore, Chores
 
 FRAME_S = 1 / 60
 

@@ -17,7 +17,7 @@ from controlroom.window.orbit import (
     Orbit,
     pose_of,
 )
-from controlroom.window.scene.eye import look
+from controlroom.window.scene.camera import look
 
 pixels = st.floats(-4_000, 4_000)
 

@@ -3,7 +3,7 @@
 import pytest
 
 from controlroom.window.cards import Card, council_card, incident_card, legend_card, words_of
-from controlroom.window.inspecting import details
+from controlroom.window.detail_cards import details
 from controlroom.window.scene.model import Frame
 from controlroom.window.scene.picking import Picked
 from controlroom.window.session import LATE_S, Session

@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from controlroom.window.timeline import LONGEST_FLIGHT_S, Timeline
+from engine.core.types import AgentId, AuthorId, TraceEvent
 from engine.stream.state import ScreenState
-from engine.vocabulary import AgentId, AuthorId, TraceEvent
 from tests.story import story
 
 A, B = AgentId(AuthorId("detection-1")), AgentId(AuthorId("diagnosis-1"))

@@ -7,19 +7,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from engine.cluster import genesis as constitution
-from engine.cluster.genesis import Genesis, Member
-from engine.codec import NO_DIGEST, decode
-from engine.paths import RunPaths
-from engine.signing import Domain, Ed25519Signer, Ed25519Verifier
-from engine.stream.afar import Afar
-from engine.stream.hub import Hub, open_hub
-from engine.stream.orders import OrderIntake
-from engine.stream.remembered import Known
-from engine.stream.runs import Place
-from engine.stream.state import ScreenState
-from engine.stream.wire import Command, Event, Lane, Reply
-from engine.vocabulary import (
+from engine.consensus.cluster import genesis as constitution
+from engine.consensus.cluster.genesis import Genesis, Member
+from engine.core.codec import NO_DIGEST, decode
+from engine.core.paths import RunPaths
+from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
+from engine.core.types import (
     AgentId,
     AuthorId,
     Operation,
@@ -28,11 +21,18 @@ from engine.vocabulary import (
     Submission,
     TraceEvent,
 )
+from engine.stream.direct_commands import OrderIntake
+from engine.stream.hub import Hub, open_hub
+from engine.stream.local_instances import Place
+from engine.stream.remote import Afar
+from engine.stream.saved_engines import Known
+from engine.stream.state import ScreenState
+from engine.stream.wire import Command, Event, Lane, Reply
 from tests import story
 
 if TYPE_CHECKING:
-    from engine.stream.deploying import DeployOrder
-    from engine.stream.drilling import DrillOrder
+    from engine.stream.deploy_commands import DeployOrder
+    from engine.stream.drill_commands import DrillOrder
 
 WITHIN_S = 10.0
 

@@ -17,8 +17,8 @@ from controlroom.window.cards import Card, text
 from controlroom.window.qt.notes import CaptionStrip
 from controlroom.window.qt.overlay import Panel
 from controlroom.window.qt.painting import LabelPainter
+from controlroom.window.scene.label_layout import Label, Side
 from controlroom.window.scene.palette import INK
-from controlroom.window.scene.placing import Label, Side
 
 if TYPE_CHECKING:
     from collections.abc import Callable

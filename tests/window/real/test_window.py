@@ -12,17 +12,17 @@ from PySide6.QtTest import QTest
 from pytestqt.qtbot import QtBot
 
 from controlroom.window.qt.canvas import CardCanvas, PaintedCanvas
+from controlroom.window.qt.dialogs import Box
 from controlroom.window.qt.fonts import load_fonts
 from controlroom.window.qt.graphics import MOST_PIXELS
-from controlroom.window.qt.question import Box
 from controlroom.window.qt.run import Wanted, open_window
 from controlroom.window.qt.window import ControlRoomWindow
 from controlroom.window.transport import Mode
-from engine.stream.deploying import DeployOrder, DeployVerb
-from engine.stream.drilling import DrillOrder
+from engine.core.types import Approved, Frozen, Noted
+from engine.stream.deploy_commands import DeployOrder, DeployVerb
+from engine.stream.drill_commands import DrillOrder
 from engine.stream.recording import Frame, Recording
 from engine.stream.state import DrillRow, ScreenState
-from engine.vocabulary import Approved, Frozen, Noted
 from tests import story
 from tests.console.test_deploy_mode import PLAN, row
 from tests.window.real.engine import LiveEngine

@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from controlroom.window.qt.film import CannotRecord, check
+from controlroom.window.qt.video import CannotRecord, check
 
 ROOT = Path(__file__).parents[3]
 SHORT_FILM = """
 import sys
 from pathlib import Path
 import msgspec
-from controlroom.window.qt.film import Film, record
+from controlroom.window.qt.video import Film, record
 from engine.playback import read_recording
 
 recording = read_recording(Path(sys.argv[1]))

@@ -2,8 +2,8 @@
 
 from controlroom.window.scene.bands import Bands
 from controlroom.window.scene.buffers import Lines
+from controlroom.window.scene.fixed_objects import drill
 from controlroom.window.scene.fleet import ground
-from controlroom.window.scene.standing import drill
 from engine.stream.state import DrillRow, ScreenState
 
 

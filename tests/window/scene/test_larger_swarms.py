@@ -1,7 +1,7 @@
 """The documentation's picture of the largest swarm shows a round that its consensus can play."""
 
-from engine.cluster.quorum import MOST_AGENTS
-from engine.service.replay import read_recording
+from engine.consensus.cluster.quorum import MOST_AGENTS
+from engine.incidents.replay import read_recording
 from lab.bench.documentation_pictures import INCIDENTS, swarm_of
 
 

@@ -2,7 +2,7 @@ import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st
 
-from controlroom.window.scene.lens import LONGEST_S, SHORTEST_S, drawn, flights
+from controlroom.window.scene.time_stretch import LONGEST_S, SHORTEST_S, drawn, flights
 
 times = st.floats(-5.0, 20.0, allow_nan=False)
 

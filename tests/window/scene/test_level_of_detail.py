@@ -5,7 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from controlroom.window.scene.buffers import Lines, Points
-from controlroom.window.scene.eye import overview
+from controlroom.window.scene.camera import overview
 from controlroom.window.scene.fleet import MAX_LINKS, MAX_SERVICES, ground
 from controlroom.window.scene.messages import Messages
 from controlroom.window.scene.model import Scene

@@ -13,7 +13,7 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from controlroom.window.scene.eye import Eye, overview
+from controlroom.window.scene.camera import Eye, overview
 from controlroom.window.scene.model import Frame, Scene
 from controlroom.window.scene.offscreen import Picture, Studio
 from controlroom.window.scene.palette import BAD, GOLD, OK, TWIN

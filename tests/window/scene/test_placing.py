@@ -1,8 +1,8 @@
 """Labels stand beside things: over one only where there is no other place, over urgent ones never."""
 
-from controlroom.window.scene.eye import look
+from controlroom.window.scene.camera import look
+from controlroom.window.scene.label_layout import URGENT, Label, Placed, Side, placed
 from controlroom.window.scene.palette import DIM, INK
-from controlroom.window.scene.placing import URGENT, Label, Placed, Side, placed
 
 EYE = look((0.0, -10.0, 0.0), (0.0, 0.0, 0.0), 800, 600)
 RIGHT_OF_IT = (2.4, 0.0, 0.0)

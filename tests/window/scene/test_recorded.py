@@ -6,18 +6,18 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from controlroom.shared.meaning import convicted
+from controlroom.shared.row_accessors import convicted
 from controlroom.window.scene.bands import Bands
 from controlroom.window.scene.buffers import Points
-from controlroom.window.scene.episode import Episode, episode
-from controlroom.window.scene.eye import overview
+from controlroom.window.scene.camera import overview
 from controlroom.window.scene.incident import Brush, draw
+from controlroom.window.scene.incident_timing import Episode, episode
 from controlroom.window.scene.labels import labels, placed
 from controlroom.window.scene.messages import Fate
 from controlroom.window.scene.model import Frame, Scene
 from controlroom.window.scene.palette import GOLD
 from controlroom.window.timeline import Timeline
-from engine.service.replay import read_recording
+from engine.incidents.replay import read_recording
 from engine.stream.state import Health
 
 INCIDENTS = Path(__file__).parents[3] / "assets" / "incidents"

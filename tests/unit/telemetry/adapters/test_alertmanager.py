@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from engine.telemetry.adapters import alertmanager
 from engine.telemetry.records import Alert
 from engine.telemetry.service_names import ServiceNames

@@ -2,12 +2,12 @@
 
 import random
 
-from engine.aws.bindings import EcsService
-from engine.clock import SystemClock
+from engine.core.aws.bindings import EcsService
+from engine.core.clock import SystemClock
 from engine.telemetry.adapters.aws_status import AwsStatus
 from engine.telemetry.samples import Missed, Observation, StatusSeen
-from tests.unit.aws.ecs import Ecs
-from tests.unit.aws.service import clients_of
+from tests.unit.core.aws.ecs import Ecs
+from tests.unit.core.aws.service import clients_of
 
 
 async def test_services_whose_page_is_refused_are_left_out_and_the_others_told() -> None:

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from engine.telemetry.adapters.cloudwatch import (
     ToldValues,
     alarm_in,

@@ -12,7 +12,7 @@ from engine.telemetry.adapters.cloudwatch_settings import LogGroup, Metric, Sett
 from engine.telemetry.adapters.cloudwatch_source import CloudWatch
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.records import Alert, LogRecord, Point
-from tests.unit.aws.service import Refused, clients_of
+from tests.unit.core.aws.service import Refused, clients_of
 
 AT_S = 1_800_000_000
 CPU = Metric("orders", "cpu", "AWS/ECS", "CPUUtilization", {"ServiceName": "orders"})

@@ -4,7 +4,7 @@ import aiohttp
 import pytest
 from structlog.testing import capture_logs
 
-from engine.clock import SystemClock
+from engine.core.clock import SystemClock
 from engine.telemetry.adapters.health_checks import UNTIL_TOLD, HealthQuestions
 from engine.telemetry.source_register import SourceRegister
 from tests.tls_sites import responds, site

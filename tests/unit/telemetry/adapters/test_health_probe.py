@@ -7,10 +7,10 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from engine.clock import SystemClock
+from engine.core.clock import SystemClock
 from engine.telemetry.adapters.health_probe import InTurn, Question, Said, answer_of, asked_about
+from engine.telemetry.probe_schedule import Heard, Place
 from engine.telemetry.samples import HealthAnswer
-from engine.telemetry.turns import Heard, Place
 
 
 async def test_each_who_wants_to_know_hears_of_the_one_request_for_a_page() -> None:

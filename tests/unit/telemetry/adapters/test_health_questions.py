@@ -4,7 +4,7 @@ import aiohttp
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from engine.clock import SystemClock
+from engine.core.clock import SystemClock
 from engine.telemetry.adapters.health_checks import HealthQuestions
 from engine.telemetry.samples import HealthAnswer, HealthSeen, Missed, Observation
 

@@ -24,9 +24,9 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from structlog.testing import capture_logs
 
-from engine.clock import SystemClock
-from engine.codec import Malformed
-from engine.stream.access import Listen
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.net.access import Listen
 from engine.telemetry.adapters import listener, otlp
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.listener import Listener, open_doors

@@ -19,7 +19,7 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
 from opentelemetry.proto.metrics.v1.metrics_pb2 import Metric
 from opentelemetry.proto.resource.v1.resource_pb2 import Resource
 
-from engine.codec import Malformed
+from engine.core.codec import Malformed
 from engine.telemetry.adapters import otlp
 from engine.telemetry.adapters.otlp import Signal
 from engine.telemetry.logs import TemplateCounter

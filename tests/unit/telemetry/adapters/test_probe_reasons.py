@@ -8,15 +8,15 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from engine.answered_before import AnsweredBefore
 from engine.cli.doctor_probe import examine_probe
 from engine.cli.finding import Status
-from engine.clock import SystemClock
-from engine.settings import Promise
+from engine.config.loader import Promise
+from engine.core.clock import SystemClock
 from engine.telemetry import probe_failures as reasons
 from engine.telemetry.adapters.health_probe import answer_of, probe
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust
-from engine.telemetry.adapters.promise import Asked, PromiseKept
+from engine.telemetry.adapters.synthetic_probe import Asked, PromiseKept
+from engine.telemetry.healthy_once import AnsweredBefore
 from engine.telemetry.redirects import Target, redirect_target
 from engine.telemetry.samples import HealthAnswer, LinkSeen, Observation
 from engine.telemetry.source_register import SourceRegister

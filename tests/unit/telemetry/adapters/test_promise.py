@@ -4,10 +4,10 @@ import aiohttp
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from engine.answered_before import AnsweredBefore
-from engine.clock import SystemClock
+from engine.core.clock import SystemClock
 from engine.telemetry.adapters.prometheus_api import Server
-from engine.telemetry.adapters.promise import OF_A_QUERY, Asked, PromiseKept
+from engine.telemetry.adapters.synthetic_probe import OF_A_QUERY, Asked, PromiseKept
+from engine.telemetry.healthy_once import AnsweredBefore
 from engine.telemetry.samples import LinkSeen, Observation
 from engine.telemetry.sliding_window import USERS
 from engine.telemetry.source_register import SourceRegister

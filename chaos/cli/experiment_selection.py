@@ -1,0 +1,39 @@
+"""Listing of experiments, and selection of those that this machine supports."""
+
+import sys
+from collections.abc import Sequence
+
+from chaos.drill.experiments import ALIASES, catalogue, find
+from chaos.drill.requirements import missing
+from engine.cli import CommandError
+
+
+def print_experiments() -> int:
+    """Print all experiments and whether this machine supports each one."""
+    known = catalogue()
+    width = max(len(experiment.name) for experiment in known)
+    for experiment in known:
+        state = "○ not supported here" if experiment.lacks else "● works here        "
+        needs = f"; needs {experiment.lacks}" if experiment.lacks else ""
+        print(f"{experiment.name:{width}}  {state}  {experiment.summary}{needs}")
+    return 0
+
+
+def possible(asked: Sequence[str], *, every: bool) -> list[str]:
+    """Return the requested experiments that this machine supports.
+
+    With ``every``, all experiments are considered. Unsupported ones are reported on stderr.
+
+    Raises:
+        CommandError: None of the requested experiments is supported.
+    """
+    names = [it.name for it in catalogue()] if every else list(asked)
+    needs = {name: missing(find(name).extension.needs) for name in names if name not in ALIASES}
+    lacking = {name: lacks for name, lacks in needs.items() if lacks}
+    for name in names:
+        if name in lacking:
+            print(f"{name}: not supported here: needs {lacking[name]}", file=sys.stderr)
+    left = [name for name in names if name not in lacking]
+    if names and not left:
+        raise CommandError("nothing of it is supported on this machine; see drill --list")
+    return left

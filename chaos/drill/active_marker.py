@@ -1,0 +1,42 @@
+"""Marker file that lets UI clients show that a drill is in progress.
+
+The marker does not name the fault, so responders get no more information than people do.
+"""
+
+import os
+from pathlib import Path
+
+import msgspec
+
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.paths import RunPaths
+
+
+class _Note(msgspec.Struct, frozen=True):
+    """Content of the marker file, which is in the data directory during a drill."""
+
+    pid: int
+
+
+def announce(paths: RunPaths) -> None:
+    """Record that this process is running a drill on the instance at ``paths``."""
+    replace_file(paths.drill_note, msgspec.json.encode(_Note(os.getpid())), mode=PRIVATE)
+
+
+def withdraw(paths: RunPaths) -> None:
+    """Remove the marker at the end of the drill."""
+    paths.drill_note.unlink(missing_ok=True)
+
+
+def running(paths: RunPaths) -> bool:
+    """Check whether a live process is running a drill on the instance at ``paths``."""
+    return _alive(paths.drill_note)
+
+
+def _alive(note: Path) -> bool:
+    try:
+        pid = msgspec.json.decode(note.read_bytes(), type=_Note).pid
+        os.kill(pid, 0)
+    except (OSError, OverflowError, msgspec.DecodeError):
+        return False
+    return pid > 0

@@ -1,0 +1,126 @@
+"""Archives the ledger, keys, epoch configurations, evidence and replay data of a drill run.
+
+The archive lets you verify the run after its environment has been deleted.
+"""
+
+import asyncio
+import shutil
+import sqlite3
+from collections.abc import Collection
+from contextlib import closing, suppress
+from pathlib import Path
+
+import platformdirs
+
+from chaos.drill.observation import LedgerTail
+from engine.cli.verify import Failed, verify
+from engine.consensus.ledger.archives import copy_archives
+from engine.consensus.ledger.byzantine_evidence import evidence_of
+from engine.consensus.ledger.reading import write_proof
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.types import AgentId
+
+SEAL_S = 15.0
+POLL_S = 0.1
+MOST_KEPT = 200
+"""Maximum number of archived runs, about 100 MB in total. A kill matrix has 136 runs."""
+
+
+def results_folder() -> Path:
+    """Return the directory in which drill ledgers are archived."""
+    return platformdirs.user_state_path("incident-commander") / "drills"
+
+
+class Archive:
+    """The archive directory of one drill run."""
+
+    def __init__(self, paths: RunPaths, watch: LedgerTail) -> None:
+        """Prepare to archive the instance at ``paths``, whose ledger ``watch`` follows."""
+        self._paths = paths
+        self._watch = watch
+        self._folder = results_folder() / paths.root.name
+        self._keys = self._folder / paths.genesis.name
+        self.ledger = self._folder / "ledger.sqlite"
+
+    def keep_files(self) -> None:
+        """Copy the files needed to verify the ledger.
+
+        Delete the oldest runs beyond ``MOST_KEPT``.
+        """
+        self._folder.mkdir(parents=True, exist_ok=True)
+        for old in oldest_above(self._folder.parent, MOST_KEPT):
+            shutil.rmtree(old, ignore_errors=True)
+        for path in (self._paths.genesis, self._paths.policy, self._paths.manifest):
+            shutil.copyfile(path, self._folder / path.name)
+
+    def keep_evidence(self, convicted: Collection[AgentId]) -> bool:
+        """Write each piece of Byzantine evidence in the ledger to its own file.
+
+        Returns:
+            Whether there is evidence against every agent in ``convicted``, and all of it verifies.
+        """
+        held = []
+        for culprit, proof in self._watch.proofs.items():
+            path = self._folder / f"evidence-{culprit}.json"
+            write_proof(evidence_of(proof), path)
+            held.append(_holds(path, self._keys))
+        return all(held) and len(held) == len(convicted)
+
+    async def keep_ledger(self) -> bool:
+        """Copy the engine's ledger once a quorum has signed its head.
+
+        Return whether the copy verifies.
+        """
+        with suppress(FileNotFoundError):
+            # Needed to verify single certificates from later epochs. The ledger verifies without
+            # it.
+            shutil.copyfile(self._paths.charters, self._folder / self._paths.charters.name)
+        deadline = asyncio.get_running_loop().time() + SEAL_S
+        verified = False
+        while not verified and asyncio.get_running_loop().time() < deadline:
+            await asyncio.sleep(POLL_S)
+            self._watch.poll()
+            with suppress(sqlite3.Error):
+                copy_database(self._paths.engine_ledger, self.ledger)
+                copy_archives(self._paths.engine_ledger, self.ledger)
+                verified = _holds(self.ledger, self._keys)
+        for beside in (self._paths.trace, self._paths.sightings, self._paths.tape):
+            # These files are only for replays. Verification uses the ledger.
+            with suppress(sqlite3.Error):
+                copy_database(beside, self._folder / beside.name)
+        return verified
+
+
+def oldest_above(folder: Path, most: int) -> list[Path]:
+    """Return the entries of the directory ``folder`` beyond the newest ``most``, oldest first."""
+    found = []
+    for path in folder.iterdir():
+        with suppress(FileNotFoundError):
+            found.append((path.stat().st_mtime_ns, path))
+    return [path for _, path in sorted(found)[: max(0, len(found) - most)]]
+
+
+def copy_database(source: Path, target: Path) -> None:
+    """Copy a consistent snapshot of a live SQLite database to a single file.
+
+    Raises:
+        sqlite3.Error: ``source`` is missing or unreadable.
+    """
+    target.unlink(missing_ok=True)
+    with (
+        closing(sqlite3.connect(f"{source.absolute().as_uri()}?mode=ro", uri=True)) as original,
+        closing(sqlite3.connect(target)) as copy,
+    ):
+        original.backup(copy)
+        # Turn off WAL mode, in which every reader of the copy would need a second file.
+        copy.execute("PRAGMA journal_mode=DELETE")
+
+
+def _holds(path: Path, keys: Path) -> bool:
+    """Check whether a ledger or evidence file passes the offline verifier."""
+    try:
+        list(verify(path, keys))
+    except (Failed, Malformed):
+        return False
+    return True

@@ -1,0 +1,78 @@
+"""The process that runs a drill requested from a UI client.
+
+Run it with ``python -m chaos.drill.drill_process --run-dir DIR``. The request is the first line of
+stdin. If stdin closes, the drill stops early and reverts its fault. The last line of stdout is the
+result.
+"""
+
+import argparse
+import asyncio
+import os
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from chaos.drill.environment import World
+from chaos.drill.experiments import ExperimentPlan, UnknownExperiment, draw
+from chaos.drill.first_line import read_first_line
+from chaos.drill.report import run_line
+from chaos.drill.run import Drill, DrillFailed
+from engine.core.paths import RunPaths
+from engine.core.process.parent_watch import lifeline_stdin
+
+FAILED = 1
+STOPPED = "stopped before its end; the fault is out"
+
+
+class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The first line of stdin: the experiment and seed to run."""
+
+    experiment: str
+    seed: int
+
+
+async def rehearse(paths: RunPaths, plan: ExperimentPlan) -> tuple[str, bool]:
+    """Run the drill on the instance at ``paths``. Return the result line and whether it passed."""
+    stopped = asyncio.create_task(lifeline_stdin().wait())
+    # Another process already runs the environment. This object only supplies its paths.
+    drill = Drill(World(paths, with_swarm=True), plan)
+    working = asyncio.create_task(drill.run())
+    try:
+        await asyncio.wait({stopped, working}, return_when=asyncio.FIRST_COMPLETED)
+        if not working.done():
+            working.cancel()
+            with suppress(asyncio.CancelledError):
+                await working
+            return f"{plan.name}: {STOPPED}", True
+        record = working.result()
+        await drill.let_customers_return()
+    except DrillFailed as error:
+        return f"{plan.name}: not carried out: {error}", False
+    finally:
+        stopped.cancel()
+        await drill.close()
+    return run_line(record), not record.failure
+
+
+def main() -> None:
+    """Run one drill."""
+    parser = argparse.ArgumentParser(
+        prog="python -m chaos.drill.drill_process", description=main.__doc__
+    )
+    parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
+    given = parser.parse_args()
+    try:
+        request = msgspec.json.decode(read_first_line(), type=Request)
+        plan = draw(request.experiment, request.seed)
+    except (msgspec.DecodeError, UnknownExperiment) as error:
+        parser.exit(2, f"not an order: {error}\n")
+    said, passed = asyncio.run(rehearse(RunPaths(given.run_dir.resolve()), plan))
+    with suppress(OSError):
+        os.write(sys.stdout.fileno(), said.encode() + b"\n")
+    sys.exit(0 if passed else FAILED)
+
+
+if __name__ == "__main__":
+    main()

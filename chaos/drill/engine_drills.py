@@ -1,0 +1,157 @@
+"""Drill support for the engine: reports drill status and starts drills requested from a UI.
+
+A requested drill runs in its own process (``chaos.drill.drill_process``), tied to the engine by a
+parent-death signal and a pipe. When the engine exits for any reason, the drill stops and its fault
+is reverted.
+"""
+
+import asyncio
+import os
+from contextlib import suppress
+
+import msgspec
+import structlog
+
+from chaos.drill.active_marker import running
+from chaos.drill.experiments import catalogue
+from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.process.fork_server import CODE, python
+from engine.core.process.parent_watch import dying_with
+from engine.stream.drill_commands import DrillOrder
+from engine.stream.state import DrillRow
+
+__all__ = ["MAX_SEED", "Drills"]
+
+WORDS = "against this fleet: a real fault is put in, and taken out again"
+FIRST = (
+    *("kill-payments", "bad-deploy", "leak", "quiet", "hang"),
+    *("two-at-once", "poisoned-log", "silent-link", "harmless-release"),
+)
+"""The experiments listed first. UIs have digit keys for nine, so these are the most varied nine."""
+MAX_SEED = 1 << 32
+MAX_SAID_BYTES = 4_096
+CLOSE_S = 20.0
+"""Time that a drill gets to revert its fault.
+
+After that it is killed and its watchdog reverts it.
+"""
+
+log = structlog.get_logger()
+
+
+class Drills:
+    """Implementation of ``engine.stream.drill_commands.Drills`` for the instance at ``paths``."""
+
+    def __init__(self, paths: RunPaths) -> None:
+        self._paths = paths
+        self._process: asyncio.subprocess.Process | None = None
+        self._listening: asyncio.Task[None] | None = None
+        self._last = ""
+        self._passed: bool | None = None
+        self._offers: tuple[str, ...] | None = None
+
+    @property
+    def row(self) -> DrillRow:
+        """The drill status for UI clients. It does not name the fault while a drill is running."""
+        runs = self._busy
+        if runs:
+            return DrillRow(runs, WORDS, self._offered())
+        return DrillRow(runs, "", self._offered(), self._last, self._passed)
+
+    async def order(self, order: DrillOrder) -> str:
+        """Start the drill that an operator requested.
+
+        Return the reason for a refusal, or ``""``.
+        """
+        if not self._offered():
+            return "this fleet may not be drilled: its manifest does not say drillable = true"
+        known = {it.name: it for it in catalogue()}.get(order.experiment)
+        if known is None:
+            return f"no experiment {order.experiment!r}"
+        if known.lacks:
+            return f"{known.name} is not supported here: it needs {known.lacks}"
+        if known.apart:
+            return f"{known.name} harms the swarm too: main.py drill {known.name} gives it one of its own"
+        if not 0 <= order.seed < MAX_SEED:
+            return f"a seed is a number from 0 to {MAX_SEED - 1}"
+        if self._busy:
+            return "a drill runs already"
+        try:
+            await self._start(order)
+        except OSError as error:
+            return f"the drill did not start: {error}"
+        log.info("drill_started", by=order.author)
+        return ""
+
+    async def close(self) -> None:
+        """Stop the requested drill if it is still running. The drill reverts its fault first."""
+        process, listening = self._process, self._listening
+        if process is None or listening is None:
+            return
+        assert process.stdin is not None
+        process.stdin.close()
+        try:
+            # On Debian 12's Python, ``asyncio.timeout`` raises a cancellation instead of a timeout
+            # in a task that is being cancelled.
+            await asyncio.wait_for(process.wait(), CLOSE_S)
+        except TimeoutError:
+            process.kill()
+        await listening
+
+    @property
+    def _busy(self) -> bool:
+        ours = self._process is not None and self._process.returncode is None
+        return ours or running(self._paths)
+
+    def _offered(self) -> tuple[str, ...]:
+        """Return the available experiments, or none if the fleet does not allow drills.
+
+        The manifest is pinned, so the result is cached.
+        """
+        if self._offers is None:
+            try:
+                drillable = read_manifest(self._paths.manifest).drillable
+            except (Malformed, OSError):
+                return ()
+            allowed = drillable and self._paths.chaos_token.exists()
+            known = [it for it in catalogue() if not it.lacks and not it.apart] if allowed else []
+            known.sort(key=lambda it: FIRST.index(it.name) if it.name in FIRST else len(FIRST))
+            self._offers = tuple(f"{it.name} {it.summary}" for it in known)
+        return self._offers
+
+    async def _start(self, order: DrillOrder) -> None:
+        """Start the drill process.
+
+        The request goes to its stdin, which other processes cannot read.
+        """
+        with (self._paths.engine / "drill.err").open("wb") as errors:
+            self._process = await asyncio.create_subprocess_exec(
+                *python("chaos.drill.drill_process", "--run-dir", str(self._paths.root)),
+                cwd=CODE,
+                stdin=asyncio.subprocess.PIPE,
+                stdout=asyncio.subprocess.PIPE,
+                stderr=errors,
+                limit=MAX_SAID_BYTES,
+                preexec_fn=dying_with(os.getpid()),
+            )
+        self._listening = asyncio.create_task(self._listen(self._process))
+        assert self._process.stdin is not None
+        line = msgspec.json.encode({"experiment": order.experiment, "seed": order.seed})
+        # If the process has already exited, its exit status reports the failure.
+        with suppress(ConnectionError):
+            self._process.stdin.write(line + b"\n")
+            await self._process.stdin.drain()
+
+    async def _listen(self, process: asyncio.subprocess.Process) -> None:
+        """Wait for the drill to exit, and store its last output line as the result."""
+        assert process.stdout is not None
+        said = ""
+        with suppress(ValueError):  # the drill never writes a line this long
+            while line := await process.stdout.readline():
+                said = line.decode(errors="replace").strip()
+        await process.wait()
+        self._last = said or "the drill ended without a word"
+        self._passed = process.returncode == 0
+        log.info("drill_over", code=process.returncode)

@@ -1,0 +1,39 @@
+"""Machine requirements of experiments, and checks of whether this machine meets them."""
+
+import os
+import shutil
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from types import MappingProxyType
+
+from chaos.fleet.memory_limit import controller
+
+CAP_SYS_ADMIN = 1 << 21
+
+
+def _may_mount() -> bool:
+    """Check whether this process may mount file systems. Root in a container often may not."""
+    try:
+        status = Path("/proc/self/status").read_text()
+    except OSError:
+        return False
+    words = dict(line.split(":", 1) for line in status.splitlines() if ":" in line)
+    return bool(int(words.get("CapEff", "0"), 16) & CAP_SYS_ADMIN) and bool(shutil.which("mount"))
+
+
+NEEDS: Mapping[str, tuple[str, Callable[[], bool]]] = MappingProxyType(
+    {
+        "root": ("to be run as root", lambda: os.geteuid() == 0),
+        "memory-bound": (
+            "a control group that bounds memory (root)",
+            lambda: controller() is not None,
+        ),
+        "mount": ("the right to mount a file system (CAP_SYS_ADMIN)", _may_mount),
+    }
+)
+"""The description and the check function of each requirement, by name."""
+
+
+def missing(needs: Iterable[str]) -> str:
+    """Describe the requirements in ``needs`` that this machine does not meet, or return ``""``."""
+    return " and ".join(NEEDS[name][0] for name in needs if not NEEDS[name][1]())

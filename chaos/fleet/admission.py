@@ -1,0 +1,41 @@
+"""Admission control for a shop service: load shedding and waiting for the external provider."""
+
+import random
+from pathlib import Path
+
+from chaos.fleet.provider import ask_provider, provider_socket
+from chaos.fleet.runtime_settings import EVERYBODY, Tuning
+
+
+class TurnedAway(Exception):
+    """The service rejected a request before processing it."""
+
+
+class Gate:
+    """Decides which requests one service instance accepts."""
+
+    def __init__(self, service: str, fleet: Path, chance: random.Random, number: int = 1) -> None:
+        """Start by admitting all requests. ``chance`` later selects the requests to shed.
+
+        ``number`` identifies the service instance. The provider keeps a separate queue for each instance.
+        """
+        self._service = service if number == 1 else f"{service} {number}"
+        self._provider = provider_socket(fleet)
+        self._chance = chance
+        self._tuning = Tuning()
+
+    def tune(self, tuning: Tuning) -> None:
+        """Apply the admission settings in ``tuning`` to later requests."""
+        self._tuning = tuning
+
+    async def enter(self) -> None:
+        """Admit a request, after waiting for the external provider if the service has one.
+
+        Raises:
+            TurnedAway: The request was shed, or the provider's queue is full.
+        """
+        admitted = self._tuning.admitted
+        if admitted < EVERYBODY and self._chance.randrange(EVERYBODY) >= admitted:
+            raise TurnedAway("shedding load")
+        if self._tuning.has_provider and not await ask_provider(self._provider, self._service):
+            raise TurnedAway("the provider takes no more")

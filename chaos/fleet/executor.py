@@ -1,0 +1,184 @@
+"""Executes remediation actions on the demo shop, and determines their outcome afterwards."""
+
+import asyncio
+import itertools
+from typing import assert_never
+
+from chaos.fleet.service_manager import Floor, Slot, known_release
+from engine.core.interfaces import Report
+from engine.core.types import (
+    Adjust,
+    Deploy,
+    EndSession,
+    FlushCache,
+    Knob,
+    OutcomeKind,
+    Repair,
+    RestartService,
+    RollBack,
+)
+
+
+class Hands:
+    """Executes one action at a time on a shop service, after checking the action's precondition."""
+
+    def __init__(self, floor: Floor) -> None:
+        """Act on the services that ``floor`` manages."""
+        self._floor = floor
+        self._lapsing: set[asyncio.Task[None]] = set()
+
+    async def act(self, action: Repair) -> Report:
+        """Execute ``action`` unless its precondition no longer holds."""
+        slot = self._floor.slot(action.service)
+        if slot is None:
+            return self.report(action, OutcomeKind.NOT_DONE, "no such service")
+        done: bool | None
+        match action:
+            case RestartService():
+                done = await self._floor.restart(slot, action.generation)
+            case RollBack():
+                refused = _not_rolling_back(slot, action)
+                if refused:
+                    return self.report(action, OutcomeKind.NOT_DONE, refused)
+                done = await self._floor.deploy(slot, action.to_release, action.generation)
+            case Deploy():
+                if not known_release(slot, action.to_release):
+                    return self.report(action, OutcomeKind.NOT_DONE, "no such release")
+                done = await self._floor.deploy(slot, action.to_release)
+            case Adjust():
+                return await self._adjust(slot, action)
+            case EndSession():
+                return await self._end_session(slot, action)
+            case FlushCache():
+                return await self._flush(slot, action)
+            case _:
+                assert_never(action)
+        if done is None:
+            return self.report(action, OutcomeKind.NOT_DONE, "another run is there now")
+        if not done:
+            return self.report(action, OutcomeKind.UNKNOWN, "the new run did not answer in time")
+        return self.report(action, OutcomeKind.DONE, "")
+
+    async def came_of(self, action: Repair) -> Report:
+        """Infer from the current state the outcome of an action whose result was not recorded."""
+        unknown = self.report(action, OutcomeKind.UNKNOWN, "begun, end not recorded")
+        slot = self._floor.slot(action.service)
+        if slot is None:
+            return unknown
+        match action:
+            case Adjust(knob=knob, about=about, old=old, new=new):
+                now = next(
+                    (
+                        it.now
+                        for it in self._floor.dials(slot)
+                        if (it.knob, it.about) == (knob, about)
+                    ),
+                    "",
+                )
+                if now in (old, new):
+                    outcome = OutcomeKind.DONE if now == new else OutcomeKind.NOT_DONE
+                    return self.report(action, outcome, "")
+            case EndSession(session=session, started_ms=started_ms):
+                there = await self._floor.keeper.has_session(session, started_ms)
+                if there is not None:
+                    outcome = OutcomeKind.NOT_DONE if there else OutcomeKind.DONE
+                    return self.report(action, outcome, "")
+            case _:
+                pass
+        return unknown
+
+    def report(self, action: Repair, outcome: OutcomeKind, reason: str) -> Report:
+        """Return a report on ``action`` that includes the service's current process instance."""
+        slot = self._floor.slot(action.service)
+        return Report(outcome, slot.generation if slot else None, reason)
+
+    # --- runtime parameters -----------------------------------------------------------------------
+
+    async def _adjust(self, slot: Slot, action: Adjust) -> Report:
+        dials = {(it.knob, it.about): it.now for it in self._floor.dials(slot)}
+        now = dials.get((action.knob, action.about))
+        if now is None:
+            return self.report(action, OutcomeKind.NOT_DONE, "this service has nothing of the kind")
+        if now == action.new:
+            return self.report(action, OutcomeKind.DONE, "it stands there already")
+        if now != action.old:
+            return self.report(action, OutcomeKind.NOT_DONE, "it was turned meanwhile")
+        done = await self._turn(slot, action.knob, action.new, action.about)
+        if done is None:
+            return self.report(action, OutcomeKind.NOT_DONE, "it cannot be turned to that")
+        if action.lapses_s:
+            task = asyncio.ensure_future(self._lapse(slot, action))
+            self._lapsing.add(task)
+            task.add_done_callback(self._lapsing.discard)
+        if not done:
+            return self.report(
+                action, OutcomeKind.UNKNOWN, "the service has not taken it up in time"
+            )
+        return self.report(action, OutcomeKind.DONE, "")
+
+    async def _turn(self, slot: Slot, knob: Knob, value: str, about: str) -> bool | None:
+        async with slot.lock:
+            match knob:
+                case Knob.CACHE_MB:
+                    return await self._floor.keeper.resize_cache(value)
+                case Knob.REPLICAS:
+                    return await self._floor.instances.scale(slot.spec.name, value)
+                case Knob.INSTANCE:
+                    return self._floor.instances.take(slot.spec.name, about, value)
+                case Knob.ROUTE:
+                    return await self._floor.ways.turn(slot.spec.name, about, value)
+                case _:
+                    return await self._floor.tunings.turn(slot.spec.name, knob, value)
+
+    async def _lapse(self, slot: Slot, action: Adjust) -> None:
+        """Revert a temporary adjustment when it expires, unless the value has changed since.
+
+        Additional replicas are removed one at a time.
+        """
+        await asyncio.sleep(action.lapses_s)
+        steps = [action.new, action.old]
+        if action.knob is Knob.REPLICAS:
+            steps = [str(runs) for runs in range(int(action.new), int(action.old) - 1, -1)]
+        for stands, back in itertools.pairwise(steps):
+            if action.knob is Knob.REPLICAS:
+                await self._floor.instances.until_one_can_be_spared(slot.spec.name)
+            now = {(it.knob, it.about): it.now for it in self._floor.dials(slot)}
+            if now.get((action.knob, action.about)) != stands:
+                return
+            await self._turn(slot, action.knob, back, action.about)
+
+    # --- database and cache -----------------------------------------------------------------------
+
+    async def _end_session(self, slot: Slot, action: EndSession) -> Report:
+        if slot.spec.kind != "postgres":
+            return self.report(action, OutcomeKind.NOT_DONE, "this service has no sessions")
+        done = await self._floor.keeper.end_session(action.session, action.started_ms)
+        if done is None:
+            return self.report(action, OutcomeKind.NOT_DONE, "that session is not there any more")
+        if not done:
+            return self.report(action, OutcomeKind.UNKNOWN, "the database does not say")
+        return self.report(action, OutcomeKind.DONE, "")
+
+    async def _flush(self, slot: Slot, action: FlushCache) -> Report:
+        if slot.spec.kind != "redis":
+            return self.report(action, OutcomeKind.NOT_DONE, "this service has no cache")
+        if action.generation != slot.generation:
+            return self.report(action, OutcomeKind.NOT_DONE, "another run is there now")
+        if not await self._floor.keeper.flush_cache():
+            return self.report(action, OutcomeKind.UNKNOWN, "the cache does not answer")
+        return self.report(action, OutcomeKind.DONE, "")
+
+    def close(self) -> None:
+        """Cancel the pending reverts of temporary adjustments when the fleet stops."""
+        for task in self._lapsing:
+            task.cancel()
+
+
+def _not_rolling_back(slot: Slot, action: RollBack) -> str:
+    """Return why the rollback is not possible, or ``""`` if it is."""
+    if not known_release(slot, action.to_release):
+        return "no such release"
+    earlier = [change.release for change in slot.changes][:-1]
+    if action.to_release not in earlier:
+        return "that release did not run before"
+    return ""

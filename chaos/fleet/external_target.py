@@ -1,0 +1,273 @@
+"""Implementation of ``chaos.faults.external_target.OuterGround`` for the demo shop."""
+
+import asyncio
+import resource
+import signal
+import time
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+import msgspec
+
+from chaos.faults.toxics import Toxic
+from chaos.fleet.direct_http import ask
+from chaos.fleet.hosts_file import Names, names_path
+from chaos.fleet.load import CHECKOUT_PERMILLE
+from chaos.fleet.memory_limit import MemoryBound
+from chaos.fleet.process import Run
+from chaos.fleet.routes import FIRST, STANDBY
+from chaos.fleet.service_log import Logbook
+from chaos.fleet.service_manager import Floor, Slot
+from chaos.fleet.small_disk import SmallDisk
+from chaos.fleet.traffic import Customers
+from chaos.fleet.wiring import LOOPBACK, link_name, proxy_name
+
+TURN_S = 0.8
+"""A throttled service runs once in each period.
+
+With this one, it passes health checks but serves customers late.
+"""
+CROSS_WITHIN_S = 1.5
+GREETINGS = {
+    # A PostgreSQL SSLRequest and a Redis PING. Both get a reply before authentication.
+    "postgres": bytes.fromhex("0000000804d2162f"),
+    "redis": b"PING\r\n",
+}
+
+
+class FloorOutside:
+    """Fault operations on the demo shop's processes, links, names, logs and traffic."""
+
+    def __init__(self, floor: Floor, customers: Customers) -> None:
+        """Act on the services that ``floor`` manages, and control traffic through ``customers``."""
+        self._outside = floor
+        self._customers = customers
+        self._names = Names(names_path(customers.paths.fleet))
+        self._disk = SmallDisk(customers.paths.fleet, floor.postgres)
+        self._memory = MemoryBound()
+        self._starving: dict[str, asyncio.Task[None]] = {}
+
+    def _run(self, service: str) -> Run | None:
+        slot = self._outside.slot(service)
+        return slot.run if slot is not None else None
+
+    # --- processes ------------------------------------------------------------------------------
+
+    def halt(self, service: str, *, on: bool) -> None:
+        """Suspend the service's process, or resume it if ``on`` is false."""
+        run = self._run(service)
+        if run is not None:
+            run.signal(signal.SIGSTOP if on else signal.SIGCONT)
+
+    def halted(self, service: str) -> bool:
+        """Check whether the service's process is suspended."""
+        run = self._run(service)
+        return run is not None and run.alive and state_of(run.pid) == "T"
+
+    async def run_several(self, service: str, runs: int) -> bool:
+        """Scale the service to ``runs`` instances. Return whether that succeeded."""
+        slot = self._outside.slot(service)
+        if slot is None:
+            return False
+        async with slot.lock:
+            return await self._outside.instances.scale(service, str(runs)) is True
+
+    def halt_run(self, service: str, number: int, *, on: bool) -> None:
+        """Suspend or resume one of the service's additional instances.
+
+        Do nothing if it is missing.
+        """
+        for run in self._outside.instances.more(service)[number - 2 : number - 1]:
+            run.signal(signal.SIGSTOP if on else signal.SIGCONT)
+
+    def halted_run(self, service: str, number: int) -> bool:
+        """Check whether instance ``number`` is suspended but still receives requests."""
+        runs = self._outside.instances.more(service)[number - 2 : number - 1]
+        is_asked = self._outside.instances.is_asked(service, number)
+        return is_asked and any(state_of(run.pid) == "T" for run in runs)
+
+    def starve(self, service: str, percent: int) -> None:
+        """Limit any process of the service to ``percent`` of its CPU time.
+
+        100 removes the limit.
+        """
+        former = self._starving.pop(service, None)
+        if former is not None:
+            former.cancel()
+        slot = self._outside.slot(service)
+        if slot is not None and 0 < percent < 100:
+            self._starving[service] = asyncio.create_task(_in_turns(slot, percent / 100))
+
+    def starved(self, service: str) -> bool:
+        """Check whether the service's CPU time is limited."""
+        return service in self._starving
+
+    def limit_files(self, service: str, most: int) -> None:
+        """Limit the process to ``most`` open files and sockets. 0 restores the maximum."""
+        run = self._run(service)
+        if run is not None and run.alive:
+            _, hard = resource.prlimit(run.pid, resource.RLIMIT_NOFILE)
+            resource.prlimit(run.pid, resource.RLIMIT_NOFILE, (most or hard, hard))
+
+    def bound_memory(self, service: str, megabytes: int) -> None:
+        """Limit the process to its current memory use plus ``megabytes``. 0 removes the limit."""
+        run = self._run(service)
+        if not megabytes:
+            self._memory.take_off()
+        elif run is not None and run.alive:
+            self._memory.put_on(run.pid, megabytes)
+
+    def killed_for_memory(self) -> bool:
+        """Check whether the kernel has OOM-killed the process that has the memory limit."""
+        return self._memory.killed > 0
+
+    async def fill_disk(self) -> None:
+        """Fill the database's disk."""
+        await self._disk.fill()
+
+    async def disk_is_full(self) -> bool:
+        """Check whether the database is out of disk space."""
+        return await self._disk.is_full()
+
+    async def empty_disk(self) -> None:
+        """Free the disk space that ``fill_disk`` used."""
+        await self._disk.remove()
+
+    # --- links ----------------------------------------------------------------------------------
+
+    def has_link(self, caller: str, service: str) -> bool:
+        """Check whether ``caller`` has a link to ``service``."""
+        return link_name(caller, service) in self._outside.wiring.links
+
+    async def put_on(self, caller: str, service: str, toxic: Toxic) -> None:
+        """Add a toxic (a network fault) to the route that ``caller`` currently uses to ``service``."""
+        await self._control("POST", f"{self._taken(caller, service)}/toxics", toxic)
+
+    async def take_off(self, caller: str, service: str, name: str) -> None:
+        """Remove the toxic ``name`` from both routes of a link. Do nothing if it is not there."""
+        for way in (FIRST, STANDBY):
+            path = f"{_proxy(caller, service, way)}/toxics/{quote(name, safe='')}"
+            await self._control("DELETE", path)
+
+    async def toxics(self, caller: str, service: str) -> frozenset[str]:
+        """Return the names of the toxics on the route that ``caller`` currently uses to ``service``."""
+        found = await self._control("GET", f"{self._taken(caller, service)}/toxics")
+        return frozenset(it.name for it in msgspec.json.decode(found, type=tuple[Toxic, ...]))
+
+    async def cross(self, caller: str, service: str) -> float | None:
+        """Return the response time over a link in seconds, or None if there is no response."""
+        standby = (service,) if self._outside.ways.now(caller, service) == STANDBY else ()
+        port = self._outside.wiring.link(caller, service, standby)
+        slot = self._outside.slot(service)
+        began_s = time.monotonic()
+        try:
+            if slot is not None and slot.spec.kind in GREETINGS:
+                answered = await _greeted(port, GREETINGS[slot.spec.kind])
+            else:
+                answered = await ask(port, "/health", within_s=CROSS_WITHIN_S) < 500
+        except OSError:
+            return None
+        return time.monotonic() - began_s if answered else None
+
+    def _taken(self, caller: str, service: str) -> str:
+        return _proxy(caller, service, self._outside.ways.now(caller, service))
+
+    async def drop_connections(self, service: str) -> None:
+        """Close all connections to and from a service."""
+        rows = msgspec.json.decode(await self._control("GET", "/proxies"), type=dict[str, Any])
+        for name in rows:
+            if service in name.split(" ")[0].split("->"):
+                path = f"/proxies/{quote(name, safe='')}"
+                await self._control("POST", path, {"enabled": False})
+                await self._control("POST", path, {"enabled": True})
+
+    async def _control(self, method: str, path: str, body: object = None) -> bytes:
+        """Send a request to the proxies' control API and return the response body.
+
+        Raises:
+            OSError: The API is unreachable or returns an error. A 404 for a DELETE is not an error.
+        """
+        from aiohttp import ClientError, ClientSession  # Imported late to speed up startup.
+
+        url = f"http://{LOOPBACK}:{self._outside.wiring.toxics}{path}"
+        data = None if body is None else msgspec.json.encode(body)
+        try:
+            async with (
+                ClientSession() as session,
+                session.request(method, url, data=data) as answer,
+            ):
+                said = await answer.read()
+        except (ClientError, TimeoutError) as error:
+            raise ConnectionError(f"the proxies do not answer: {error}") from None
+        if answer.status >= 400 and not (method == "DELETE" and answer.status == 404):
+            raise ConnectionError(f"the proxies refuse: {said.decode(errors='replace')}")
+        return said
+
+    # --- names, logs, traffic ---------------------------------------------------------------------
+
+    def name(self, service: str, *, known: bool) -> None:
+        """Set whether the service's name resolves."""
+        others = [name for name in self._outside.slots if name != service and self.resolves(name)]
+        self._names.write([*others, service] if known else others)
+
+    def resolves(self, service: str) -> bool:
+        """Check whether the service's name resolves."""
+        return self._names.address(service) is not None
+
+    def write_log(self, service: str, level: str, message: str, detail: str) -> None:
+        """Write a line to the service's log in the service's own format."""
+        slot = self._outside.slot(service)
+        if slot is None:
+            return
+        log = Logbook(self._customers.paths.fleet_log(slot.spec.name), service, slot.release)
+        log.write(level, message, **({"detail": detail} if detail else {}))
+        log.close()
+
+    async def crowd(self, rate: int, *, to_buy: bool = False) -> None:
+        """Add ``rate`` customers per second, who all buy if ``to_buy`` is set. 0 stops them."""
+        await self._customers.crowd(rate, 1_000 if to_buy else CHECKOUT_PERMILLE)
+
+    def crowding(self) -> int:
+        """Return the number of extra customer requests in the last second, including failed ones."""
+        return self._customers.crowding()
+
+
+def state_of(pid: int) -> str:
+    """Return the process's state letter from ``/proc``, or ``""`` if the process does not exist."""
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
+    except (OSError, IndexError):
+        return ""
+
+
+async def _in_turns(slot: Slot, share: float) -> None:
+    """Stop and resume the process in ``slot`` so that it runs ``share`` of the time, until cancelled."""
+    run = slot.run
+    try:
+        while True:
+            run = slot.run
+            if run is not None:
+                run.signal(signal.SIGSTOP)
+            await asyncio.sleep(TURN_S * (1 - share))
+            if run is not None:
+                run.signal(signal.SIGCONT)
+            await asyncio.sleep(TURN_S * share)
+    finally:
+        if run is not None:
+            run.signal(signal.SIGCONT)
+
+
+async def _greeted(port: int, greeting: bytes) -> bool:
+    """Check whether a database or cache sends any reply to ``greeting``."""
+    async with asyncio.timeout(CROSS_WITHIN_S):
+        reader, writer = await asyncio.open_connection(LOOPBACK, port)
+        try:
+            writer.write(greeting)
+            return await reader.read(1) != b""
+        finally:
+            writer.close()
+
+
+def _proxy(caller: str, service: str, way: str) -> str:
+    return f"/proxies/{quote(proxy_name(caller, service, standby=way == STANDBY), safe='')}"

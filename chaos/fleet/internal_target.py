@@ -1,0 +1,206 @@
+"""Implementation of ``chaos.faults.internal_target.InnerGround`` for the demo shop."""
+
+import asyncio
+import time
+from typing import Any
+
+from msgspec.structs import replace
+
+from chaos.fleet.direct_http import ask
+from chaos.fleet.service_manager import Floor
+from chaos.fleet.shop.order import ITEMS
+from chaos.fleet.shop.tables import OUTSIDER, ROLES
+from chaos.fleet.stores import CONNECTIONS_FOR_ALL
+
+FILLING = "export:"
+"""Key prefix of the entries that fill the cache."""
+PIECE_BYTES = 1 << 20
+MOST_PIECES = 1_024
+LOCK_WITHIN_S = 5.0
+MOST_TAKEN = CONNECTIONS_FOR_ALL
+ENOUGH_TAKEN = MOST_TAKEN - 7
+"""With this many connections taken, too few remain for the four services that need them."""
+TAKING_ROUNDS = 3
+REFUSES_WITHIN_S = 3.0
+LATE_TIMES = 3
+
+
+READS = {
+    "gateway": f"/browse/{ITEMS}",
+    "catalog": f"/items/{ITEMS}",
+    "cart": "/carts/nobody",
+    "orders": "/orders/none",
+    "payments": "/charges/none",
+    "inventory": f"/stock/{ITEMS}",
+}
+"""A request path without side effects for each service. A 404 response counts as success."""
+
+
+class FloorInside:
+    """Fault operations on the demo shop's configuration, database sessions and cache."""
+
+    def __init__(self, floor: Floor) -> None:
+        """Act on the services that ``floor`` manages."""
+        self._inside = floor
+        self._sessions: dict[str, Any] = {}  # asyncpg has no types
+        self._outsiders: list[Any] = []
+
+    # --- settings -------------------------------------------------------------------------------
+
+    def configuration(self, service: str) -> str:
+        """Return the name of the service's live configuration."""
+        return self._inside.tunings.of(service).settings
+
+    async def configure(self, service: str, name: str) -> bool:
+        """Load a configuration into the service. Return whether the service applied it."""
+        return await self._inside.tunings.configure(service, name) is True
+
+    async def burden(self, service: str, provider_ms: int) -> None:
+        """Make the service's external provider handle requests serially, in ``provider_ms`` each."""
+        await self._inside.provider.take(service, provider_ms)
+        has_provider = provider_ms > 0
+        if self._inside.tunings.of(service).has_provider != has_provider:
+            await self._inside.tunings.change(
+                service, lambda it: replace(it, has_provider=has_provider)
+            )
+
+    async def insist(self, caller: str, retries: int) -> None:
+        """Set how many times ``caller`` retries a failed request to another service."""
+        await self._inside.tunings.change(caller, lambda it: replace(it, retries=retries))
+
+    async def answers_late(self, service: str) -> bool:
+        """Check whether the service rejects test requests or delays them past its callers' timeout."""
+        slot = self._inside.slot(service)
+        if slot is None:
+            return False
+        for _ in range(LATE_TIMES):
+            try:
+                if await ask(slot.port, READS[service]) < 500:
+                    return False
+            except OSError:
+                continue
+        return True
+
+    # --- sessions -------------------------------------------------------------------------------
+
+    async def lock(self, table: str) -> bool:
+        """Lock a table in a dedicated session and hold the lock. Return whether it was granted."""
+        if not table.isidentifier():
+            return False
+        await self.unlock(table)
+        self._sessions[table] = connection = await self._inside.postgres.connect()
+        await connection.execute("begin")
+        await connection.execute(
+            f"lock table {table} in access exclusive mode", timeout=LOCK_WITHIN_S
+        )
+        return True
+
+    async def locked(self, table: str) -> bool:
+        """Check whether the session that locked ``table`` still exists."""
+        connection = self._sessions.get(table)
+        if connection is None or connection.is_closed():
+            return False
+        return await self._inside.keeper.runs_session(connection.get_server_pid())
+
+    async def unlock(self, table: str) -> None:
+        """End the session that locked ``table``."""
+        connection = self._sessions.pop(table, None)
+        if connection is not None:
+            connection.terminate()
+
+    async def take_connections(self) -> None:
+        """Open as many sessions as the database allows, as a client outside the shop."""
+        await self._take_all()
+        # The services take the remaining connections, which can be slow on a busy machine. There is
+        # no event for this, so poll.
+        deadline = time.monotonic() + REFUSES_WITHIN_S
+        while not await self.turned_away() and time.monotonic() < deadline:  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
+
+    async def _take_all(self) -> None:
+        import asyncpg
+
+        for role in ROLES * TAKING_ROUNDS:
+            if len(self._outsiders) >= ENOUGH_TAKEN:
+                return  # Stop here, so that ending these sessions fixes the fault for good.
+            await self._inside.keeper.log_off(role)
+            # Race the service for the connections that were just freed.
+            while len(self._outsiders) < MOST_TAKEN:
+                try:
+                    self._outsiders.append(await self._inside.postgres.connect(user=OUTSIDER))
+                except asyncpg.TooManyConnectionsError:
+                    break
+
+    async def turned_away(self) -> bool:
+        """Check whether the database has no connections left for services."""
+        import asyncpg
+
+        try:
+            connection = await self._inside.postgres.connect(user=ROLES[0])
+        except asyncpg.TooManyConnectionsError:
+            return True
+        except (OSError, asyncpg.PostgresError):
+            return False
+        connection.terminate()
+        return False
+
+    async def give_connections_back(self) -> None:
+        """Close the sessions that ``take_connections`` opened."""
+        for connection in self._outsiders:
+            connection.terminate()
+        self._outsiders.clear()
+
+    # --- accounts -------------------------------------------------------------------------------
+
+    async def expire(self, service: str) -> None:
+        """Expire the service's database password and end its sessions."""
+        await self._until(service, "2000-01-01")
+        await self._inside.keeper.log_off(service)
+
+    async def expired(self, service: str) -> bool:
+        """Check whether the database rejects the service's password."""
+        import asyncpg
+
+        try:
+            connection = await self._inside.postgres.connect(user=service)
+        except asyncpg.InvalidAuthorizationSpecificationError:
+            return True
+        except (OSError, asyncpg.PostgresError):
+            return False
+        connection.terminate()
+        return False
+
+    async def renew(self, service: str) -> None:
+        """Make the service's expired password valid again."""
+        await self._until(service, "infinity")
+
+    async def _until(self, service: str, end: str) -> None:
+        if service not in ROLES:
+            return
+        connection = await self._inside.postgres.connect()
+        try:
+            await connection.execute(f"alter role {service} valid until '{end}'")
+        finally:
+            connection.terminate()
+
+    # --- the cache ------------------------------------------------------------------------------
+
+    async def fill_cache(self) -> None:
+        """Write to the cache until it is full."""
+        for number in range(MOST_PIECES):
+            # SETRANGE is a short command, so Redis accepts it, but it allocates enough to exceed
+            # the limit.
+            words = ("SETRANGE", f"{FILLING}{number}", str(PIECE_BYTES), "x")
+            if not (await self._inside.redis.say(*words) or b"-").startswith(b":"):
+                break
+
+    async def cache_refuses(self) -> bool:
+        """Check whether the cache rejects writes."""
+        answer = await self._inside.redis.say("SET", f"{FILLING}last", "x", "PX", "1")
+        return answer is not None and answer.startswith(b"-OOM")
+
+    async def empty_filling(self) -> None:
+        """Delete the entries that ``fill_cache`` wrote."""
+        for first in range(0, MOST_PIECES, 512):
+            names = [f"{FILLING}{number}" for number in range(first, first + 512)]
+            await self._inside.redis.say("DEL", *names)

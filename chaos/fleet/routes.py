@@ -1,0 +1,51 @@
+"""Selects between the primary and the standby route that each link in the shop has."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from chaos.fleet.settings_manager import Tunings
+from engine.consensus.cluster.fleet_manifest import CallSpec
+from engine.consensus.cluster.runtime_parameters import Dial
+from engine.core.types import Knob
+
+FIRST, STANDBY = "first", "standby"
+
+
+class Ways:
+    """Tracks and switches the routes between shop services.
+
+    Customers always use the primary route.
+    """
+
+    def __init__(self, tunings: Tunings, calls: Sequence[CallSpec]) -> None:
+        """Start with all ``calls`` on their primary route."""
+        self._tunings = tunings
+        self._callers: defaultdict[str, list[str]] = defaultdict(list)
+        for call in calls:
+            if call.caller in tunings.services:
+                self._callers[call.callee].append(call.caller)
+
+    def dials(self, service: str) -> tuple[Dial, ...]:
+        """Return a runtime parameter per caller of ``service``, with its current and alternative route."""
+        return tuple(
+            Dial(Knob.ROUTE, now, (STANDBY if now == FIRST else FIRST,), about=caller)
+            for caller in self._callers[service]
+            for now in (self.now(caller, service),)
+        )
+
+    def now(self, caller: str, service: str) -> str:
+        """Return the route that ``caller`` currently uses to reach ``service``."""
+        return STANDBY if service in self._tunings.of(caller).standby else FIRST
+
+    async def turn(self, service: str, caller: str, way: str) -> bool | None:
+        """Switch ``caller`` to the route ``way``.
+
+        Return whether it switched, or None if it cannot.
+        """
+        if way not in (FIRST, STANDBY) or caller not in self._callers[service]:
+            return None
+        others = [it for it in self._tunings.of(caller).standby if it != service]
+        standby = (*others, service) if way == STANDBY else tuple(others)
+        return await self._tunings.change(caller, lambda it: replace(it, standby=standby))

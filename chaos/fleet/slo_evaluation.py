@@ -1,0 +1,106 @@
+"""Evaluates the shop's SLO for each second and decides when to announce the status. No I/O."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from engine.core.types import Probed
+
+SECOND_NS = 1_000_000_000
+ANNOUNCED_S = (1, 2, 5, 10, 30, 60, 120, 300, 600, 1800)
+"""An SLO status (green or red) is announced when it has lasted each of these durations."""
+ANNOUNCED_EVERY_S = 3600
+"""Interval between later announcements.
+
+It is long because the ledger keeps each one permanently.
+"""
+
+
+class Asked(msgspec.Struct):
+    """One request sent by the SLO probe."""
+
+    started_ns: int
+    """The scheduled start time."""
+    ended_ns: int = 0
+    """When the response arrived, or 0 while there is none."""
+    good: bool = False
+    """Whether the response was the expected one."""
+
+
+class Second(msgspec.Struct, frozen=True):
+    """The SLO probe's result for one second, stored as one line of its log."""
+
+    monotonic_ns: int
+    """Start of the second (CLOCK_MONOTONIC)."""
+    unix_ms: int
+    good: int
+    bad: int
+    green: bool
+    first_bad_ns: int | None
+    """When the first request of this second failed or became late.
+
+    None if all succeeded in time.
+    """
+
+
+_second = msgspec.json.Decoder(Second)
+
+
+def read_probe_log(text: bytes) -> list[Second]:
+    """Parse a probe log into its per-second results, skipping incomplete lines.
+
+    Skipping cannot improve a result: it leaves a gap, and a gap ends a streak of healthy seconds.
+    """
+    seconds: list[Second] = []
+    for line in text.split(b"\n")[:-1]:
+        try:
+            seconds.append(_second.decode(line))
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            continue
+    return seconds
+
+
+def judge(began_ns: int, unix_ms: int, asked: Sequence[Asked], latency_ms: int) -> Second:
+    """Evaluate the requests that were scheduled to start in one second.
+
+    The second is green if all requests succeeded within ``latency_ms``. A second without requests
+    is red, because nothing shows that the shop was healthy.
+    """
+    allowed_ns = latency_ms * 1_000_000
+    bad_ns: list[int] = []
+    for request in asked:
+        late = not request.ended_ns or request.ended_ns - request.started_ns > allowed_ns
+        if late:
+            bad_ns.append(request.started_ns + allowed_ns)
+        elif not request.good:
+            bad_ns.append(request.ended_ns)
+    green = bool(asked) and not bad_ns
+    good = len(asked) - len(bad_ns)
+    return Second(began_ns, unix_ms, good, len(bad_ns), green, min(bad_ns, default=None))
+
+
+class Colours:
+    """Decides when to announce the SLO status to the swarm."""
+
+    def __init__(self, subject: str, counter: int) -> None:
+        """Announce the status of ``subject``, numbering announcements after ``counter``."""
+        self._subject = subject
+        self._counter = counter
+        self._green: bool | None = None
+        self._since_ns = 0
+        self._next_s = 0
+
+    def step(self, second: Second) -> Probed | None:
+        """Process the next second's result and return the announcement that is due, if any."""
+        if second.green is not self._green:
+            self._green = second.green
+            self._since_ns = second.monotonic_ns
+            self._next_s = 0
+        held_ns = second.monotonic_ns + SECOND_NS - self._since_ns
+        if held_ns < self._next_s * SECOND_NS:
+            return None
+        held_s = held_ns // SECOND_NS
+        later = (mark for mark in ANNOUNCED_S if mark > held_s)
+        self._next_s = next(later, held_s - held_s % ANNOUNCED_EVERY_S + ANNOUNCED_EVERY_S)
+        self._counter += 1
+        return Probed(self._subject, self._counter, second.green, held_ns // 1_000_000)

@@ -1,0 +1,197 @@
+"""Monitors and administers the shop's PostgreSQL and Redis.
+
+It reads blocking sessions from PostgreSQL, and the memory limit and usage from Redis.
+"""
+
+import asyncio
+from datetime import datetime
+from typing import Any
+
+from chaos.fleet.stores import CACHE_MB, CONNECTIONS_FOR_ALL, Postgres, Redis
+from engine.consensus.cluster.runtime_parameters import MAX_BLOCKERS, Blocker, Dial
+from engine.core.types import Knob
+
+EVERY_S = 1.0
+WITHIN_S = 2.0
+LOOKS, LOOK_EVERY_S = 20, 0.1
+"""Number and interval of the checks that a terminated session has ended."""
+FULL = 0.97
+"""Fraction of its memory limit at which Redis counts as full.
+
+Redis rejects writes that would exceed the limit, and the last keys that fit are small.
+"""
+MOST_HELD = 0.85
+"""Fraction of all connections.
+
+Above it, a client that holds most of the used connections is starving the others.
+"""
+MOST_CACHE_MB = 4 * CACHE_MB
+"""The largest cache size that the machine can provide."""
+BLOCKERS = """
+select b.pid, b.backend_start, b.xact_start, count(*) as waiting
+from pg_stat_activity w
+cross join lateral unnest(pg_blocking_pids(w.pid)) as blocking(pid)
+join pg_stat_activity b on b.pid = blocking.pid
+where w.wait_event_type = 'Lock' and b.xact_start < now() - interval '1 second'
+and cardinality(pg_blocking_pids(b.pid)) = 0
+group by 1, 2, 3 order by 4 desc limit $1
+"""
+"""Query for the root blockers of lock queues. No transaction of the shop itself lasts a second."""
+END = """
+select pg_terminate_backend(pid) from pg_stat_activity
+where pid = $1 and floor(extract(epoch from backend_start) * 1000)::bigint = $2
+"""
+HOLDER = """
+select usename as client, min(backend_start) as backend_start, max(backend_start) as newest,
+    count(*) as held, (sum(count(*)) over ())::int as all_held
+from pg_stat_activity where backend_type = 'client backend' and pid <> pg_backend_pid()
+group by 1 order by count(*) desc limit 1
+"""
+"""Query for the client with the most connections, its connection count and the total in use."""
+END_CLIENT = """
+select pg_terminate_backend(pid) from pg_stat_activity where usename = $1
+and (select floor(extract(epoch from min(backend_start)) * 1000)::bigint
+    from pg_stat_activity where usename = $1) = $2
+"""
+IS_CLIENT_THERE = """
+select 1 from pg_stat_activity where usename = $1
+having floor(extract(epoch from min(backend_start)) * 1000)::bigint = $2
+"""
+IS_THERE = """
+select 1 from pg_stat_activity
+where pid = $1 and floor(extract(epoch from backend_start) * 1000)::bigint = $2
+"""
+
+
+class StoreKeeper:
+    """Polls PostgreSQL and Redis every second, and runs administrative actions on request."""
+
+    def __init__(self, postgres: Postgres, redis: Redis) -> None:
+        self._postgres = postgres
+        self._redis = redis
+        self._connection: Any = None  # asyncpg has no types
+        self._asking = asyncio.Lock()
+        self.blockers: tuple[Blocker, ...] = ()
+        """The sessions at the head of lock queues, plus the top client if connections are running out."""
+        self._cache_mb = CACHE_MB
+        self._is_full = False
+
+    @property
+    def dials(self) -> tuple[Dial, ...]:
+        """The cache's adjustable runtime parameter: its memory limit."""
+        larger = min(2 * self._cache_mb, MOST_CACHE_MB)
+        may_be = (str(larger),) if larger > self._cache_mb else ()
+        return (Dial(Knob.CACHE_MB, str(self._cache_mb), may_be, is_full=self._is_full),)
+
+    async def watch(self) -> None:
+        """Poll both data stores every second until cancelled."""
+        while True:
+            await asyncio.sleep(EVERY_S)
+            await asyncio.gather(self.look_for_blockers(), self.look_at_cache())
+
+    async def look_for_blockers(self) -> None:
+        """Refresh ``blockers`` from PostgreSQL. It is empty while PostgreSQL does not respond."""
+        found = await self._ask(BLOCKERS, MAX_BLOCKERS)
+        self.blockers = tuple(
+            Blocker(
+                str(row["pid"]), _ms(row["backend_start"]), row["waiting"], _ms(row["xact_start"])
+            )
+            for row in found or ()
+        )
+        for row in await self._ask(HOLDER) or ():
+            if (
+                row["all_held"] > MOST_HELD * CONNECTIONS_FOR_ALL
+                and 2 * row["held"] > row["all_held"]
+            ):
+                began_ms, newest_ms = _ms(row["backend_start"]), _ms(row["newest"])
+                self.blockers += (Blocker(row["client"], began_ms, 0, newest_ms),)
+
+    async def look_at_cache(self) -> None:
+        """Refresh the cache's memory limit and usage from Redis."""
+        memory = await self._redis.memory()
+        if memory is not None:
+            used, most = memory
+            self._cache_mb = most >> 20
+            self._is_full = used >= FULL * most
+
+    async def end_session(self, session: str, started_ms: int) -> bool | None:
+        """Terminate one session, or all sessions of one client.
+
+        Return True on success, None if the session no longer exists, and False if the outcome is unknown.
+        """
+        is_there, end, meant = _statements(session, started_ms)
+        there = await self._ask(is_there, *meant)
+        if there is None:
+            return False
+        if not there:
+            return None
+        await self._ask(end, *meant)
+        left: list[Any] | None = there
+        for _ in range(LOOKS):
+            left = await self._ask(is_there, *meant)
+            if left is not None and not left:
+                break
+            await asyncio.sleep(LOOK_EVERY_S)
+        await self.look_for_blockers()
+        return left is not None and not left
+
+    async def has_session(self, session: str, started_ms: int) -> bool | None:
+        """Check whether a session exists. Return None if PostgreSQL does not respond."""
+        is_there, _, meant = _statements(session, started_ms)
+        found = await self._ask(is_there, *meant)
+        return None if found is None else bool(found)
+
+    async def runs_session(self, process: int) -> bool:
+        """Check whether a session with that process ID exists, regardless of its start time."""
+        return bool(await self._ask("select 1 from pg_stat_activity where pid = $1", process))
+
+    async def log_off(self, role: str) -> None:
+        """Terminate all sessions of a database role."""
+        await self._ask(
+            "select pg_terminate_backend(pid) from pg_stat_activity where usename = $1", role
+        )
+
+    async def resize_cache(self, megabytes: str) -> bool | None:
+        """Set the cache's memory limit. Return success, or None if the size is not allowed."""
+        if not megabytes.isdecimal() or not CACHE_MB <= int(megabytes) <= MOST_CACHE_MB:
+            return None
+        done = await self._redis.resize(int(megabytes))
+        await self.look_at_cache()
+        return done and self._cache_mb == int(megabytes)
+
+    async def flush_cache(self) -> bool:
+        """Empty the cache."""
+        done = await self._redis.flush()
+        await self.look_at_cache()
+        return done
+
+    async def _ask(self, statement: str, *arguments: int | str) -> list[Any] | None:
+        """Run a statement and return its rows, or None if it fails or times out."""
+        import asyncpg  # Imported late, so that the orchestrator can start other processes first.
+
+        async with self._asking:
+            try:
+                async with asyncio.timeout(WITHIN_S):
+                    if self._connection is None or self._connection.is_closed():
+                        self._connection = await self._postgres.connect()
+                    return list(await self._connection.fetch(statement, *arguments))
+            except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
+                self.close()
+                return None
+
+    def close(self) -> None:
+        """Close the connection to PostgreSQL."""
+        if self._connection is not None:
+            self._connection.terminate()
+            self._connection = None
+
+
+def _statements(session: str, started_ms: int) -> tuple[str, str, tuple[int | str, int]]:
+    """Return the lookup query, the termination query and their arguments for a session or client."""
+    if session.isdecimal():
+        return IS_THERE, END, (int(session), started_ms)
+    return IS_CLIENT_THERE, END_CLIENT, (session, started_ms)
+
+
+def _ms(at: datetime) -> int:
+    return int(at.timestamp() * 1_000)

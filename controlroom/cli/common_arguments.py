@@ -1,0 +1,62 @@
+"""Command-line options shared by the console and the window: engine selection and key bindings."""
+
+import argparse
+from pathlib import Path
+
+from engine.stream.link import check_address
+from engine.stream.local_instances import Place
+from engine.stream.remote import Afar, afar_named
+
+
+def add_place(parser: argparse.ArgumentParser) -> None:
+    """Declare ``--connect``, ``--run-dir``, ``--token-file``, ``--replay`` and ``--keys``."""
+    parser.add_argument(
+        "--connect",
+        metavar="ENGINE",
+        help="an engine elsewhere: the name under which it accepted your key, or an address like "
+        "ws://127.0.0.1:8700",
+    )
+    parser.add_argument(
+        "--run-dir",
+        metavar="DIR",
+        type=Path,
+        help="folder of the run; the newest run alive on this machine without it",
+    )
+    parser.add_argument(
+        "--token-file",
+        metavar="FILE",
+        type=Path,
+        help="file with the token for --connect; the run's own without it",
+    )
+    parser.add_argument(
+        "--replay",
+        metavar="LEDGER",
+        type=Path,
+        help="show a run again from its ledger, with the trace and the sightings beside it",
+    )
+    parser.add_argument(
+        "--keys",
+        metavar="FILE",
+        type=Path,
+        help="TOML file with your own keys; keys.toml in your configuration folder without it",
+    )
+
+
+def place_named(args: argparse.Namespace) -> Place | Afar:
+    """Return the engine that ``args`` select: a local instance or a remote engine.
+
+    A remote engine must have accepted the user's key before.
+
+    Raises:
+        ValueError: The address or the combination of options is invalid, or the key is unusable.
+    """
+    connect: str = args.connect or ""
+    if connect and "://" not in connect and args.token_file is not None:
+        raise ValueError(f"{connect}: that engine knows you by your key: leave out --token-file")
+    is_here = any(it is not None for it in (args.token_file, args.run_dir, args.replay))
+    afar = afar_named(connect, is_here=is_here)
+    if afar is not None:
+        return afar
+    if connect:
+        check_address(connect)
+    return Place(root=args.run_dir, url=connect, token_file=args.token_file)

@@ -1,0 +1,71 @@
+"""Replay of a past incident on the Incident screen, with playback controls."""
+
+from datetime import tzinfo
+from typing import TYPE_CHECKING, ClassVar
+
+from textual.binding import Binding, BindingType
+
+from controlroom.console.closing import ClosesOnce
+from controlroom.console.draw.history import scrub_lines
+from controlroom.console.incident_screen import IncidentScreen
+from controlroom.shared.playback import Playback
+from engine.stream.recording import Recording
+
+if TYPE_CHECKING:
+    from controlroom.console.draw.text import Line
+    from controlroom.shared.store import Store
+    from engine.stream.state import ScreenState
+
+FAR = 1 << 30
+
+
+class PastScreen(ClosesOnce[None], IncidentScreen):
+    """Screen that shows the recorded state at any moment of a past incident."""
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("left_square_bracket", "move(-1)", "earlier", id="past.earlier"),
+        Binding("right_square_bracket", "move(1)", "later", id="past.later"),
+        Binding("left_curly_bracket", "event(-1)", "event before", show=False, id="past.before"),
+        Binding("right_curly_bracket", "event(1)", "next event", show=False, id="past.next"),
+        Binding("less_than_sign", f"move(-{FAR})", "beginning", show=False, id="past.first"),
+        Binding("greater_than_sign", f"move({FAR})", "end", show=False, id="past.last"),
+        Binding("p", "play", "play or hold", id="past.play"),
+        Binding("escape,h", "leave", "history", id="past.leave"),
+    ]
+
+    def __init__(self, recording: Recording, zone: tzinfo | None, incident: str = "") -> None:
+        super().__init__(zone)
+        self.playback = Playback(recording, incident)
+        self._live: Store | None = None
+        self._now_ns = 0
+
+    def paint(self, store: "Store", now_ns: int) -> None:
+        """Draw the state at the playback position. ``store`` holds the live state."""
+        self._live, self._now_ns = store, now_ns
+        self.playback.tick(now_ns)
+        super().paint(self.playback.store, now_ns)
+
+    def banners(self, store: "Store", now_ns: int, width: int) -> "list[Line]":
+        """Return the playback bar and the status of the live incident, if any."""
+        assert self._live is not None, "painting tells what happens now"
+        return scrub_lines(self.playback, self._live, width, self._zone)
+
+    def chosen_text(self, state: "ScreenState") -> str:
+        """Return the selected text at the playback position, for the clipboard."""
+        return super().chosen_text(self.playback.shown)
+
+    def action_move(self, by: int) -> None:
+        """Step to an earlier or later frame."""
+        self.playback.step(by)
+
+    def action_event(self, by: int) -> None:
+        """Jump to the next or the previous event."""
+        self.playback.next_thing(by)
+
+    def action_play(self) -> None:
+        """Start or pause playback."""
+        self.playback.toggle(self._now_ns)
+
+    def action_leave(self) -> None:
+        """Return to the list of past incidents."""
+        self.dismiss()

@@ -1,0 +1,143 @@
+"""Accessors that read machine-readable facts from stream rows. No I/O.
+
+Display texts may be reworded, so each fact has its own column. Older engines and their state
+histories lack those columns. Only this module parses display text, and only as a fallback when the
+column is missing.
+"""
+
+from typing import NamedTuple
+
+from engine.core.types import Verdict
+from engine.stream.state import (
+    DeployRow,
+    DrillRow,
+    Health,
+    IncidentRow,
+    ScreenState,
+    TimelineEntry,
+)
+
+__all__ = [
+    "Ordered",
+    "concerns",
+    "convicted",
+    "culprit_of",
+    "ended_badly",
+    "ended_well",
+    "has_drifted",
+    "health_of",
+    "ordered_in",
+    "passed",
+    "suspect_of",
+    "target_of",
+    "verdict_of",
+]
+
+_GOOD_ENDS = frozenset({"recovered", "subsided", "ended by itself or by people"})
+"""Statuses of incidents that were closed because the services are healthy again."""
+_BAD_ENDS = frozenset({"failed", "refused", "rolled back"})
+"""Final phases of a deployment that did not succeed."""
+
+
+# --- agents and incidents -------------------------------------------------------------------------
+
+
+def convicted(state: ScreenState) -> tuple[str, ...]:
+    """Return the agents that are quarantined because the log proves their Byzantine behaviour."""
+    agents = state.agents.values()
+    if any(agent.convicted is not None for agent in agents):
+        return tuple(agent.id for agent in agents if agent.convicted)
+    # Older engines lack the column and report this in a notice.
+    said = " is convicted"
+    return tuple(it.removesuffix(said) for it in state.notices if it.endswith(said))
+
+
+def suspect_of(row: IncidentRow) -> str:
+    """Return the most likely root-cause service, or an empty string if there is none."""
+    if row.suspect is not None:
+        return row.suspect
+    # Older engines lack the column, but each hypothesis starts with the service name.
+    return row.hypotheses[0].partition(" ")[0] if row.hypotheses else ""
+
+
+def target_of(row: IncidentRow, state: ScreenState) -> str:
+    """Return the first service that the plan changes, or an empty string if it is unknown."""
+    if row.target is not None:
+        return row.target
+    # Older engines lack the column, so take the first service named in the plan's text.
+    return next((it for it in row.plan.replace(",", " ").split() if it in state.services), "")
+
+
+# --- the timeline and the ledger ------------------------------------------------------------------
+
+
+def verdict_of(entry: TimelineEntry) -> str:
+    """Return an agent's vote on a plan (accept, reject or abstain), or "" if ``entry`` is no vote."""
+    if entry.kind != "assessed":
+        return ""
+    # Older engines lack the column, but the text starts with the verdict.
+    return entry.outcome or entry.text.partition(":")[0].partition(" ")[0]
+
+
+def accepts(entry: TimelineEntry) -> bool:
+    """Check whether ``entry`` is an agent's vote in favour of a plan."""
+    return verdict_of(entry) == Verdict.ACCEPT
+
+
+def ended_well(entry: TimelineEntry) -> bool:
+    """Check whether ``entry`` closes an incident because the services are healthy again."""
+    # Older engines lack the column, but the text is the status.
+    return entry.kind == "closed" and (entry.outcome or entry.text) in _GOOD_ENDS
+
+
+def culprit_of(entry: TimelineEntry) -> str:
+    """Return the name of the agent that ``entry`` reports as quarantined."""
+    # Older engines lack the column, but the text starts with the name and a colon.
+    return ", ".join(entry.about) or entry.text.partition(":")[0]
+
+
+def concerns(entry: TimelineEntry, name: str) -> bool:
+    """Check whether ``entry`` is about the service or agent ``name``, or is a note that mentions it."""
+    # An entry without subjects is an operator's note or comes from an older engine.
+    return name in entry.about if entry.about else name in entry.text
+
+
+class Ordered(NamedTuple):
+    """The author and the type tag of one operation in a ledger batch."""
+
+    author: str
+    tag: str
+
+
+def ordered_in(operation: str) -> Ordered:
+    """Split an item of ``LedgerRow.operations``, which has the form ``author: tag``."""
+    author, _, tag = operation.partition(": ")
+    return Ordered(author, tag)
+
+
+# --- drills and deployments -----------------------------------------------------------------------
+
+
+def passed(row: DrillRow) -> bool:
+    """Check whether the most recent drill passed."""
+    # Older engines lack the column, but mark a failure with a symbol in the text.
+    return row.passed if row.passed is not None else "✖" not in row.last
+
+
+def ended_badly(row: DeployRow) -> bool:
+    """Check whether the latest deployment run failed, was refused or was rolled back."""
+    return row.phase in _BAD_ENDS
+
+
+def has_drifted(row: DeployRow) -> bool:
+    """Check whether an environment has drifted from what was deployed."""
+    if row.drifted is not None:
+        return row.drifted
+    # Either the engine is older and lacks the column, or drift has not been checked.
+    return row.drift not in ("", "none", "not looked at")
+
+
+def health_of(entry: str) -> tuple[Health, str]:
+    """Split an item of a ``DeployRow`` list into its leading health status and the remaining text."""
+    word, _, words = entry.partition(" ")
+    return (Health(word), words) if word in set(Health) else (Health.UNKNOWN, entry)

@@ -1,0 +1,42 @@
+"""Starting a drill from the window: select it, confirm it and send the signed command."""
+
+import time
+
+from PySide6.QtWidgets import QWidget
+
+from controlroom.shared import drills
+from controlroom.shared.store import Store
+from controlroom.window.qt.command_sender import Commanding
+from controlroom.window.qt.dialogs import Choose, Question
+
+
+class Rehearsing:
+    """Shows the drill dialogs over the widget ``ground`` and sends the command through ``hand``."""
+
+    def __init__(self, hand: Commanding, ground: QWidget, store: Store) -> None:
+        self._hand = hand
+        self._ground = ground
+        self._store = store
+
+    def offer(self) -> None:
+        """Open the list of drills, or show why no drill can be started now."""
+        if not self._hand.may_order():
+            return
+        live = self._store.live
+        if reason := drills.why_not(live):
+            self._hand.say(f"drill: {reason}", False)
+            return
+        found = {offer.name: offer for offer in drills.offers(live)}
+        box = Choose(
+            self._ground,
+            "Start a drill?",
+            [(offer.name, offer.summary) for offer in found.values()],
+        )
+        box.chosen.connect(lambda name: self._confirm(found[name]))
+        self._hand.open(box)
+
+    def _confirm(self, offer: drills.Offer) -> None:
+        seed = drills.seed_of(time.time_ns() // 1_000_000)
+        about = drills.described(offer, seed, self._store.live)
+        question = Question(self._ground, drills.QUESTION, about, drills.why_not)
+        self._hand.ask(question, "drill", lambda by, now_ms: by.drill(offer.name, seed, now_ms))

@@ -1,0 +1,135 @@
+"""Off-screen rendering of the window's scene, labels and panels to images.
+
+Used for videos and for the documentation's screenshots. No display is needed: VTK renders off
+screen, and Qt uses its ``offscreen`` platform.
+"""
+
+import os
+from datetime import UTC
+
+import numpy as np
+from PySide6.QtCore import QPoint, QRect
+from PySide6.QtGui import QImage, QPainter, QRegion
+from PySide6.QtWidgets import QApplication, QWidget
+
+from controlroom.window.qt.drawer import Drawer
+from controlroom.window.qt.fonts import load_fonts
+from controlroom.window.qt.painting import LabelPainter
+from controlroom.window.qt.panels import Panels
+from controlroom.window.qt.style import SHEET
+from controlroom.window.qt.transport_bar import TransportBar
+from controlroom.window.scene.camera import Eye
+from controlroom.window.scene.labels import labels, placed
+from controlroom.window.scene.model import Frame
+from controlroom.window.scene.offscreen import SMOOTH, Picture, Studio
+from controlroom.window.session import Session
+
+SETTLES_S = 5.0
+"""Time after which any camera flight has certainly finished."""
+
+
+def application() -> QApplication:
+    """Return the running ``QApplication``, or create an off-screen one with the window's fonts."""
+    running = QApplication.instance()
+    if running is None:
+        os.environ["QT_QPA_PLATFORM"] = "offscreen"
+        running = QApplication(["main.py"])
+        load_fonts()
+    assert isinstance(running, QApplication)
+    return running
+
+
+class Photographer:
+    """Renderer that produces images of a session as the window would show it.
+
+    Args:
+        session: The session to render, usually of a recording.
+        width: Image width in pixels.
+        height: Image height in pixels.
+        presenting: Whether to show captions instead of panels.
+        samples: Antialiasing samples per pixel.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        width: int = 1280,
+        height: int = 800,
+        *,
+        presenting: bool = False,
+        samples: int = SMOOTH,
+    ) -> None:
+        self._app = application()
+        self._session = session
+        self._image = QImage(width, height, QImage.Format.Format_RGB888)
+        self._ground = QWidget()
+        self._ground.setStyleSheet(SHEET)
+        self._ground.resize(width, height)
+        drawer = Drawer(self._ground, {}, replayed=not session.live)
+        self.panels = Panels(self._ground, session, drawer, TransportBar(self._ground, UTC))
+        self.panels.presenting = presenting
+        self._free = self.panels.lay_out()
+        self._labels = LabelPainter()
+        self._framed = False
+        self.studio = Studio(
+            session.scene.buffers, self._free.width(), self._free.height(), samples
+        )
+
+    @property
+    def renderer_name(self) -> str:
+        """The name of the OpenGL renderer."""
+        return self.studio.renderer_name
+
+    def picture(self, now_s: float) -> Picture:
+        """Render the window at time ``now_s`` to an array of shape ``(height, width, 3)``."""
+        frame, eye = self.frame(now_s)
+        scene = self.studio.picture(eye)
+        height, width, _ = scene.shape
+        self._image.fill(0)
+        painter = QPainter(self._image)
+        drawn = QImage(scene.tobytes(), width, height, 3 * width, QImage.Format.Format_RGB888)
+        painter.drawImage(0, 0, drawn)
+        self.panels.refresh(frame, now_s)
+        self.write_labels(painter, frame, eye)
+        self.write_panels(painter)
+        painter.end()
+        return pixels_of(self._image)
+
+    def frame(self, now_s: float) -> tuple[Frame, Eye]:
+        """Compute the frame and the camera for time ``now_s``."""
+        width, height = self._free.width(), self._free.height()
+        if not self._framed:
+            # The camera needs one frame to learn the size of the ring of agents, and then flies to
+            # fit it.
+            self._session.frame(now_s - SETTLES_S, width, height)
+            self._session.frame(now_s - SETTLES_S, width, height)
+            self._framed = True
+        return self._session.frame(now_s, width, height)
+
+    def write_labels(self, painter: QPainter, frame: Frame, eye: Eye) -> int:
+        """Paint the labels of ``frame`` outside the panels, and return how many were painted."""
+        covered = [_box(it) for it in self.panels.covered()]
+        found = placed(labels(frame, eye), eye, self._labels.measure, covered)
+        self._labels.paint(painter, found)
+        return len(found)
+
+    def write_panels(self, painter: QPainter) -> None:
+        """Paint the panels with the content of their last refresh."""
+        self._ground.render(painter, QPoint(), QRegion(), QWidget.RenderFlag.DrawChildren)
+
+    def close(self) -> None:
+        """Release all rendering resources."""
+        self.studio.close()
+        self._ground.close()
+        self._ground.deleteLater()
+
+
+def _box(it: QRect) -> tuple[float, float, float, float]:
+    return float(it.left()), float(it.top()), float(it.right()), float(it.bottom())
+
+
+def pixels_of(image: QImage) -> Picture:
+    """Convert a ``QImage`` to an RGB array of shape ``(height, width, 3)``."""
+    image = image.convertToFormat(QImage.Format.Format_RGB888)
+    rows = np.frombuffer(image.constBits(), np.uint8).reshape(image.height(), image.bytesPerLine())
+    return rows[:, : 3 * image.width()].reshape(image.height(), image.width(), 3).copy()

@@ -1,0 +1,10 @@
+"""What ``engine.remediation.resources.docker`` offered."""
+
+from engine.remediation.orchestrators.docker.change import restart
+from engine.remediation.orchestrators.docker.read import (
+    Containers,
+    containers_of,
+    project_containers,
+)
+
+__all__ = ["Containers", "containers_of", "project_containers", "restart"]

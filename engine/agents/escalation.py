@@ -1,0 +1,65 @@
+"""The decision to escalate a suspected fault because no permitted action fixes it. No I/O."""
+
+from engine.agents.backlogs import growing_queue
+from engine.agents.broken_links import answers_somebody
+from engine.agents.check_causes import needs_operator
+from engine.agents.exception_surges import outcry
+from engine.agents.logged_causes import is_out_of_reach, line_for_people, released_ms
+from engine.agents.orchestrator_findings import complaint_for_people
+from engine.agents.persistent_slowness import is_slow_for_good, works_on
+from engine.agents.probe_evidence import suffers_since_ms
+from engine.agents.repair_planning import is_seen_unwell, plan
+from engine.agents.suppression import is_one_of_many, is_overdue
+from engine.consensus.cluster.catalogues import Catalogue
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import FaultKind, Hypothesis, RestartService
+from engine.telemetry.sliding_window import SlidingWindow
+
+_ELSEWHERE = (FaultKind.UNREACHABLE, FaultKind.REFUSED)
+"""Faults that lie outside the named service, so restarting it would not help."""
+_OF_CALLERS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.HANG)
+"""Faults that are inferred from the effect on the service's callers."""
+
+
+def is_for_people(
+    suspected: Hypothesis,
+    window: SlidingWindow,
+    manifest: Manifest,
+    now_ms: int,
+    catalogue: Catalogue,
+) -> bool:
+    """Check whether, on this agent's evidence, only an operator can fix the suspected fault."""
+    service = suspected.service
+    if (
+        suspected.kind is FaultKind.FAILED  # Running a failed job twice may do harm.
+        or is_out_of_reach(window, service)
+        or is_one_of_many(window, service, now_ms)
+        or line_for_people(window, service, now_ms) is not None
+        or needs_operator(window, service, now_ms)
+        or complaint_for_people(window, service, now_ms) is not None
+        or not is_seen_unwell(suspected, window)
+        or growing_queue(window, service, now_ms)
+    ):
+        return True
+    throws = suspected.kind is FaultKind.ERRORS and outcry(window, service, now_ms) is not None
+    users_fail = suffers_since_ms(window, now_ms) is not None
+    if throws or (users_fail and is_overdue(window, service, now_ms)):
+        # It throws exceptions or does not start. A restart would not help, but a rollback may.
+        return released_ms(window, service, now_ms) is None
+    if window.is_stale(now_ms) or not window.knows_status(service, now_ms):
+        return False  # Without current data, the agent cannot tell whether a fix exists.
+    spec = manifest.spec(service)
+    if (
+        spec is not None
+        and spec.kind != "http"
+        and suspected.kind in _OF_CALLERS
+        and answers_somebody(window, service, now_ms)
+    ):
+        return True  # A datastore is not restarted on evidence from its callers alone.
+    slow = suspected.kind is FaultKind.SLOW and is_slow_for_good(window, service, now_ms)
+    # The diagnosing agent may not have seen yet that the service is only slow.
+    slow = slow or (suspected.kind in _OF_CALLERS and works_on(window, service, now_ms))
+    if suspected.kind not in _ELSEWHERE and not slow:
+        return False
+    found = plan((suspected,), window, manifest, now_ms, now_ms, frozenset(), catalogue)
+    return found is None or any(isinstance(it, RestartService) for it in found.actions)

@@ -1,0 +1,256 @@
+"""Checks after a fix: whether the services have recovered or become worse. No I/O.
+
+Both checks cover only the incident's services and the calls that lead to them, so an unrelated
+failure neither keeps an incident open nor triggers an undo. If a call fails because the callee
+cannot reach a dependency, the failure is attributed to that dependency. Delayed telemetry
+(``LinkSeries.lag_ms``) is evaluated for the time that it describes. Latency caused by an overloaded
+machine neither keeps an incident open nor counts against a fix.
+"""
+
+from collections.abc import Collection
+
+from engine.agents.backlogs import growing_queue
+from engine.agents.clean_exits import has_quit_unmissed, misses_stopped
+from engine.agents.exception_surges import outcry
+from engine.agents.logged_causes import TRUE_MS, still_says
+from engine.agents.orchestrator_findings import standing_complaint
+from engine.agents.probe_evidence import is_kept
+from engine.agents.suppression import is_stopped
+from engine.agents.sustained_anomalies import lasting
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.lifecycle import State
+from engine.core.stats.bayes import log_bayes_factor
+from engine.core.stats.ratios import surely_greater
+from engine.core.types import ServiceName
+from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.series import Counts, LinkSeries
+from engine.telemetry.sliding_window import Link, SlidingWindow
+
+SETTLED_SPAN_MS = 4_500
+LEAST_RECOVERY_MS = 3_000
+LEAST_REQUESTS = 10
+ALARM_PERMILLE = 950
+"""The anomaly likelihood that opens an incident. The same likelihood keeps an incident open, because it would otherwise reopen at once."""
+LEAST_LEARNT_MS = 20_000
+"""Observation time that is needed before the usual traffic is known."""
+BEFORE_SPAN_MS = 10_000
+AFTER_SPAN_MS = 8_000
+NEWEST_MS, LEAST_NEWEST = 3_000, 5
+NOBODY: frozenset[ServiceName] = frozenset()
+
+
+def recovered(
+    window: SlidingWindow,
+    manifest: Manifest,
+    since_ms: int,
+    now_ms: int,
+    about: Collection[ServiceName] = (),
+    apart: Collection[ServiceName] = (),
+    felt: Collection[Link] = (),
+) -> bool:
+    """Check whether everything has been back at its baseline in a window after ``since_ms``.
+
+    The services in ``about`` and all their callers are checked, or the whole fleet if ``about`` is
+    empty. Services in ``apart`` belong to another incident and are skipped. The links in ``felt``,
+    which this incident affected, are always checked, because their callers are still failing
+    whichever incident is responsible.
+    """
+    if window.is_stale(now_ms) or now_ms - since_ms < LEAST_RECOVERY_MS:
+        return False
+    judged = _on_the_way(manifest, about) - (set(apart) - set(about))
+    if any(
+        it.signal.service in judged and it.likelihood_permille >= ALARM_PERMILLE
+        for it in lasting(window, manifest, now_ms)
+    ):
+        return False
+    if not all(_is_well(window, name, since_ms, now_ms) for name in judged):
+        return False
+    elsewhere = set(apart) - set(about)
+    return all(
+        _is_calm(window, link, series, manifest, elsewhere, since_ms, now_ms)
+        for link, series in window.links.items()
+        if link[1] in judged or link in felt
+    )
+
+
+def are_healthy(
+    window: SlidingWindow, services: Collection[ServiceName], since_ms: int, now_ms: int
+) -> bool:
+    """Check the status, health checks, logs and alerts of ``services``, but not the calls to them."""
+    return all(_is_well(window, name, since_ms, now_ms) for name in services)
+
+
+def worse(
+    window: SlidingWindow,
+    manifest: Manifest,
+    before_ms: int,
+    since_ms: int,
+    now_ms: int,
+    about: Collection[ServiceName] = (),
+) -> bool:
+    """Check whether things are clearly worse since ``since_ms`` than in the 10 s to ``before_ms``.
+
+    Worse means a significantly higher share of failed or slow calls on a link, or a service that
+    was up and is now down. If ``about`` names the services that were acted on, only their incoming
+    calls are checked. For a datastore, the incoming calls of its callers are used.
+    """
+    if window.is_stale(now_ms) or now_ms - since_ms < LEAST_RECOVERY_MS + 1_000:
+        return False
+    names = about or [spec.name for spec in manifest.service]
+    if any(_has_gone(window, name, before_ms, now_ms) for name in names):
+        return True
+    judged = _witnesses(manifest, about)
+    for (_, callee), series in window.links.items():
+        if callee not in judged:
+            continue
+        lag_ms = series.lag_ms
+        if now_ms - since_ms - lag_ms < LEAST_RECOVERY_MS + 1_000:
+            continue  # This delayed data still describes the time before the action.
+        then = (before_ms + lag_ms - BEFORE_SPAN_MS, before_ms + lag_ms)
+        lately = (max(since_ms + lag_ms, now_ms - AFTER_SPAN_MS), now_ms)
+        before, after = series.counts(*then), series.counts(*lately)
+        if min(before.attempts, after.attempts) < LEAST_REQUESTS:
+            continue
+        newest = series.counts(now_ms - NEWEST_MS, now_ms)
+        if newest.attempts >= LEAST_NEWEST and not (series.failures(newest) or newest.late):
+            continue  # The errors and latency from the new process's startup have passed.
+        blameless = _below(window, callee, about) if about else []
+        pairs = [
+            (
+                _own_failures(series, after, blameless, lately),
+                _own_failures(series, before, blameless, then),
+            )
+        ]
+        if not series.excuses_lateness:
+            pairs.append((_own_late(after, blameless, lately), _own_late(before, blameless, then)))
+        if any(surely_greater(b, after.attempts, a, before.attempts, 0.1) for b, a in pairs):
+            return True
+    return False
+
+
+# --- Which services are checked -------------------------------------------------------------------
+
+
+def _on_the_way(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
+    """Return ``about`` and all direct and indirect callers, or all services if it is empty."""
+    if not about:
+        return {spec.name for spec in manifest.service}
+    return {*about, *(caller for name in about for caller in manifest.callers_of(name))}
+
+
+def _witnesses(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
+    """Return the services whose incoming calls show the health of ``about`` (all if empty)."""
+    if not about:
+        return {spec.name for spec in manifest.service}
+    hidden = {
+        ServiceName(call.caller)
+        for call in manifest.call
+        if call.callee in about and call.protocol != "http"
+    }
+    return {*about, *hidden}
+
+
+def _below(
+    window: SlidingWindow, service: ServiceName, about: Collection[ServiceName]
+) -> list[LinkSeries]:
+    """Return the outgoing links of ``service``, except those to the services in ``about``."""
+    return [
+        series
+        for (caller, callee), series in window.links.items()
+        if caller == service and callee not in about
+    ]
+
+
+# --- Checks of one service or link ----------------------------------------------------------------
+
+
+def _is_well(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int) -> bool:
+    """Check whether the status, health checks, logs and alerts show ``service`` as healthy."""
+    from_ms = max(since_ms, now_ms - SETTLED_SPAN_MS)
+    if is_stopped(window, service) and window.knows_status(service, now_ms):
+        return not window.alerts(service)  # It was stopped on purpose, so it need not be running.
+    if has_quit_unmissed(window, service, now_ms):
+        return not window.alerts(service)
+    if window.awaits_all or window.status_age_ms(now_ms, service) is not None:
+        alive = window.alive_since(service, from_ms, now_ms)
+        if len(alive) < 2 or not all(alive):
+            return False
+    if window.is_halted(service, now_ms) or standing_complaint(window, service, now_ms) is not None:
+        return False
+    spec, view = window.manifest.spec(service), window.life(service)
+    if spec is not None and spec.job and view is not None and view.life.state is not State.ENDED:
+        return False  # A job that is running again has not yet shown that it succeeds.
+    if still_says(window, service, now_ms - TRUE_MS, now_ms) or outcry(window, service, now_ms):
+        return False  # Its log still reports the problem.
+    if growing_queue(window, service, now_ms) or misses_stopped(window, service, now_ms):
+        return False
+    answers = window.answers(service, from_ms, now_ms)
+    return all(it is HealthAnswer.WELL for it in answers) and not window.alerts(service)
+
+
+def _is_calm(
+    window: SlidingWindow,
+    link: Link,
+    series: LinkSeries,
+    manifest: Manifest,
+    elsewhere: Collection[ServiceName],
+    since_ms: int,
+    now_ms: int,
+) -> bool:
+    """Check whether a link's traffic, failures and latency are at their usual levels."""
+    if window.is_own_page(link):
+        return is_kept(series, now_ms)
+    if not window.awaits_all and not window.hears_link(link, now_ms):
+        return True  # There is no traffic or no telemetry, so there is no evidence either way.
+    if now_ms - since_ms - series.lag_ms < LEAST_RECOVERY_MS:
+        return False  # This delayed data still describes the time before the action.
+    lately = (max(since_ms + series.lag_ms, now_ms - SETTLED_SPAN_MS), now_ms)
+    counts, habit = series.counts(*lately), series.habit
+    usual = habit.per_second * counts.span_ms / 1_000
+    blameless = [
+        other
+        for (caller, callee), other in window.links.items()
+        if caller == link[1] and callee in elsewhere
+    ]
+    failed = _own_failures(series, counts, blameless, lately)
+    if is_outside(link[0], manifest):
+        known = habit.learnt_ms >= LEAST_LEARNT_MS
+        needed = min(LEAST_REQUESTS, int(usual / 2)) if known else LEAST_REQUESTS
+        # Failures caused by another incident are excused, but do not show that users are served.
+        telling = counts.requests - (series.failures(counts) - failed)
+        if telling < needed or counts.span_ms < 2_500:
+            return False
+    if series.carries_requests and usual > 6 and not counts.attempts:
+        return False
+    late = _own_late(counts, blameless, lately)
+    return (
+        max(
+            log_bayes_factor(failed, counts.attempts, habit.error_share, habit.requests),
+            log_bayes_factor(late, counts.attempts, series.late_share, habit.requests),
+        )
+        <= 1.0
+    )
+
+
+def _own_failures(
+    link: LinkSeries, counts: Counts, below: Collection[LinkSeries], span: tuple[int, int]
+) -> int:
+    """Count the failures on ``link`` that failed calls on the links ``below`` do not explain."""
+    explained = sum(series.failures(series.counts(*span)) for series in below)
+    return max(0, link.failures(counts) - explained)
+
+
+def _own_late(counts: Counts, below: Collection[LinkSeries], span: tuple[int, int]) -> int:
+    """Count the slow calls that slow calls on the links ``below`` do not explain."""
+    return max(0, counts.late - sum(series.counts(*span).late for series in below))
+
+
+def _has_gone(window: SlidingWindow, service: ServiceName, before_ms: int, now_ms: int) -> bool:
+    was = window.alive_since(service, before_ms - BEFORE_SPAN_MS, before_ms)
+    gone, for_ms = window.dead_for(service, now_ms)
+    return bool(was) and all(was) and gone >= 3 and for_ms >= 2_000
+
+
+def is_outside(caller: str, manifest: Manifest) -> bool:
+    """Check whether ``caller`` is a user or other client from outside the fleet."""
+    return bool(caller) and manifest.spec(caller) is None

@@ -1,0 +1,125 @@
+"""Attribution of symptoms to open incidents, by call graph and time of onset. No I/O.
+
+A fault's effects on other services appear quickly. An incident therefore explains a symptom that is
+in its ``scope`` and appeared soon after the incident opened or an action was taken. A later symptom
+is a separate fault, unless calls fail all the way from there down to the incident's services. If
+users were served at first and then fail, that is a new incident even if the open one is about the
+service that they call.
+"""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+import msgspec
+
+from engine.agents.recovery import is_outside
+from engine.agents.scope import Scope, joined_services, joined_subjects, scope_of
+from engine.agents.stopwatch import Now
+from engine.agents.sustained_anomalies import onsets_ms
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.state_machine import Council, Incident
+from engine.core.types import Anomaly, IncidentKey, Signal, SignalKind
+from engine.telemetry.sliding_window import SlidingWindow
+
+SHOWS_WITHIN_MS = 15_000
+"""Time within which a symptom appears to an agent that receives all telemetry every second."""
+SHOWS_IN_TURN_MS = 30_000
+"""Time within which a symptom appears to an agent that probes in rotation. It is one round of ``engine.telemetry.probe_schedule``."""
+_PASSED_ON = frozenset({SignalKind.ERRORS, SignalKind.LATENCY})
+"""The kinds of symptom that a service passes on from its dependencies to its callers."""
+
+Place = tuple[str, str]
+"""Caller and callee. The caller is empty for a symptom of the service itself."""
+
+
+class _Known(msgspec.Struct):
+    """The symptom locations seen so far for one incident."""
+
+    stirred: int
+    """Number of actions taken for the incident plus subjects that have joined it."""
+    since: Now
+    """When that number last changed."""
+    places: set[Place]
+
+
+class Belongings:
+    """Tracks which of one agent's anomalies each open incident explains."""
+
+    def __init__(self, council: Council, window: SlidingWindow) -> None:
+        """Start without history. The first anomalies seen are attributed to the open incidents."""
+        self._council = council
+        self._window = window
+        self._known: dict[IncidentKey, _Known] = {}
+        self._explained: dict[IncidentKey, frozenset[Signal]] = {}
+        self.scopes: list[Scope] = []
+        """The scope of each open incident at the last update."""
+
+    def look(self, anomalies: Sequence[Anomaly], now: Now) -> None:
+        """Update the attribution with the current anomalies."""
+        waiting, manifest = self._council.open_incidents, self._council.manifest
+        live = {incident.key for incident in waiting}
+        self._known = {key: it for key, it in self._known.items() if key in live}
+        began = onsets_ms(self._window, now.unix_ms) if waiting else {}
+        self._explained, self.scopes = {}, []
+        for incident in waiting:
+            joined = joined_services(incident, self._council)
+            scope = scope_of(incident, manifest, joined)
+            self.scopes.append(scope)
+            within = [it for it in anomalies if scope.explains(it)]
+            known = self._known_of(incident, now)
+            known.places.update(self._in_time(within, known, began, now))
+            self._explained[incident.key] = _explained(within, scope, known.places, manifest)
+
+    def explains(self, incident: Incident, anomaly: Anomaly) -> bool:
+        """Check whether ``anomaly``, from the last update, is a symptom of ``incident``."""
+        return anomaly.signal in self._explained.get(incident.key, ())
+
+    def _known_of(self, incident: Incident, now: Now) -> _Known:
+        done = sum(len(it.outcomes) + len(it.undo_outcomes) for it in incident.attempts)
+        stirred = done + len(joined_subjects(incident, self._council))
+        known = self._known.setdefault(incident.key, _Known(stirred, now, set()))
+        if stirred != known.stirred:
+            known.stirred, known.since = stirred, now
+        return known
+
+    def _in_time(
+        self,
+        anomalies: Sequence[Anomaly],
+        known: _Known,
+        began: Mapping[Signal, int],
+        now: Now,
+    ) -> Iterator[Place]:
+        """Yield the locations of anomalies that began with the incident, even if reported later."""
+        soon_ms = SHOWS_WITHIN_MS if self._window.awaits_all else SHOWS_IN_TURN_MS
+        for it in anomalies:
+            signal = it.signal
+            within_ms = soon_ms + self._window.lag_ms((signal.service,))
+            is_new = now.monotonic_ms - known.since.monotonic_ms <= within_ms
+            if is_new or began.get(signal, now.unix_ms) <= known.since.unix_ms + within_ms:
+                yield signal.caller, signal.service
+
+
+def _explained(
+    anomalies: Sequence[Anomaly], scope: Scope, places: Collection[Place], manifest: Manifest
+) -> frozenset[Signal]:
+    """Return the signals at ``places`` or at the root cause, and those that follow from them."""
+    found = {
+        it.signal
+        for it in anomalies
+        if (it.signal.caller, it.signal.service) in places
+        or (it.signal.service in scope.causes and not is_outside(it.signal.caller, manifest))
+    }
+    further = {it.signal for it in anomalies} - found
+    while more := {it for it in further if _follows(it, found, manifest)}:
+        found |= more
+        further -= more
+    return frozenset(found)
+
+
+def _follows(signal: Signal, found: Collection[Signal], manifest: Manifest) -> bool:
+    """Check whether ``signal`` is a consequence of the signals in ``found``."""
+    if any(it.caller == signal.service and it.kind in _PASSED_ON for it in found):
+        return True  # The service's own outgoing calls fail or are slow.
+    if not signal.caller or is_outside(signal.caller, manifest):
+        return False
+    ill = {it.service for it in found}
+    return signal.service in ill or (signal.kind is SignalKind.TRAFFIC and signal.caller in ill)

@@ -1,0 +1,1 @@
+"""Anomaly detection and root cause analysis."""

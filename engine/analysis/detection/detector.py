@@ -1,0 +1,165 @@
+"""Anomaly detector over all telemetry of a system: metrics, spans and log lines. No I/O.
+
+The detector subscribes to a ``History``, live or replayed. It reports anomalies with their scores;
+the caller decides whether to open an incident.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+from engine.analysis.detection.cusum_table import Rows
+from engine.analysis.detection.log_surges import LogSurges
+from engine.analysis.detection.metric_groups import Judged, MetricGroups
+from engine.analysis.detection.multivariate import Standout
+from engine.analysis.detection.persistence import THRESHOLD
+from engine.analysis.detection.requests import Requests
+from engine.telemetry.bins import BIN_S
+from engine.telemetry.history import History, Reader
+from engine.telemetry.rates import MOST_SIGNALS, Rates
+from engine.telemetry.records import LogRecord, Point, Span
+
+if TYPE_CHECKING:
+    from engine.analysis.detection.row_assembly import Signal
+
+CROWD_NATS = 7.0
+"""Score at which a service's metrics count as anomalous. Reaching it takes at least three steps.
+
+On the pre-fault periods of another system's recordings, thresholds of 7 and 6 nats were exceeded
+0.005 times per service-day, and 5 nats 0.02 times (``docs/detection.md``).
+"""
+
+LEAST_STEP_S = BIN_S
+"""Minimum interval between scored samples. Faster detectors cover faults that last only seconds."""
+NEARLY = 0.75
+
+
+class Sign(NamedTuple):
+    """An anomaly detected in one service."""
+
+    service: str
+    signal: str
+    """The metric name, or a short description of the symptom."""
+    nats: float
+    """Anomaly score: the log-likelihood ratio of "failing" against the baseline."""
+    since_s: float
+    """Estimated start time of the anomaly."""
+    detail: str = ""
+    """Distinguishes anomalies with the same ``signal``."""
+    strength: float = 1.0
+    """The score divided by the reporting threshold for this type of anomaly."""
+
+
+class Choice(Protocol):
+    """Filter that selects and adjusts metric samples before they are scored."""
+
+    def wants(self, metric: str) -> bool:
+        """Check whether the metric with this name should be scored."""
+        ...
+
+    def of(self, point: Point, *, is_rate: bool) -> Point | None:
+        """Return the sample to score, or None. ``is_rate`` marks a counter's per-second rate."""
+        ...
+
+
+class Detector:
+    """Detects anomalies in the metrics, spans and logs of one system."""
+
+    def __init__(
+        self,
+        services: Sequence[str],
+        calls: Iterable[tuple[str, str]],
+        step_s: float,
+        choice: Choice | None = None,
+        enough: float = 1.0,
+    ) -> None:
+        """Create a detector for metrics that arrive every ``step_s`` seconds.
+
+        ``calls`` lists the known (caller, callee) pairs. Without ``choice``, all metrics are scored
+        unchanged. ``enough`` is the minimum ``strength`` of a reported anomaly.
+        """
+        self._enough = enough
+        self._step_s = max(step_s, LEAST_STEP_S)
+        self._rows = Rows(enough)
+        self._requests, self._surges = Requests(self._rows), LogSurges(self._rows)
+        self._rates = Rates()
+        self._choice = choice
+        self._taken_s: dict[Signal, float] = {}
+        """Timestamp of the last accepted sample of each signal."""
+        self._overflowed = 0
+        self.follow(services, calls)
+
+    def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
+        """Switch to monitoring these services, and reset the metric baselines."""
+        self._services = frozenset(services)
+        self._metrics = MetricGroups(services, calls, self._step_s)
+
+    @property
+    def dropped(self) -> int:
+        """Number of spans, log lines and samples dropped because of volume or cardinality limits."""
+        found = self._requests.dropped + self._surges.dropped + self._rows.dropped
+        return found + self._metrics.dropped + self._overflowed
+
+    def read_along(self, history: History) -> None:
+        """Subscribe to the samples, log templates and joined spans that ``history`` receives."""
+        history.tell(Reader(self._take_sample, self._surges.count, self._requests))
+
+    def take(self, record: Point | LogRecord | Span, times: int = 1) -> None:
+        """Ingest one record directly, without a ``History``. ``times`` is a log line's repeat count."""
+        if isinstance(record, Span):
+            self._requests.add(record)
+        elif isinstance(record, LogRecord):
+            self._surges.add(record, times)
+        else:
+            self._take_sample(record)
+
+    def _take_sample(self, point: Point) -> None:
+        if self._choice is not None and not self._choice.wants(point.metric):
+            return
+        rated = self._rates.of(point) if self._is_due(point) else None
+        if rated is not None and self._choice is not None:
+            rated = self._choice.of(rated, is_rate=rated is not point)
+        if rated is not None:
+            self._metrics.add(rated.t, (rated.service, rated.metric), rated.value)
+
+    def _is_due(self, point: Point) -> bool:
+        """Check whether about one step has passed since the signal's last sample, allowing for jitter."""
+        signal = (point.service, point.metric)
+        last_s = self._taken_s.get(signal)
+        if last_s is None and len(self._taken_s) >= MOST_SIGNALS:
+            self._overflowed += 1
+            return False
+        if last_s is not None and 0.0 <= point.t - last_s < NEARLY * LEAST_STEP_S:
+            return False
+        self._taken_s[signal] = point.t
+        return True
+
+    def metrics_judged(self, most: int | None = None) -> Iterator[Judged]:
+        """Score the completed rows of samples and yield at most ``most`` results, one per group and row."""
+        return self._metrics.judged(most)
+
+    def metrics_off(self) -> Iterator[Sign]:
+        """Yield an anomaly for each service whose metrics exceed the threshold, row by row."""
+        for judged in self.metrics_judged():
+            for found in judged.standouts:
+                if found.nats >= self._enough * CROWD_NATS:
+                    yield self.sign_of(found, judged.at_s)
+
+    def sign_of(self, found: Standout, row_s: float) -> Sign:
+        """Convert an outlier in the row at time ``row_s`` to an anomaly."""
+        # A sample covers the preceding step, so on average the anomaly began in its middle.
+        since_s = row_s - (found.steps - 0.5) * self._step_s
+        strength = found.nats / CROWD_NATS
+        return Sign(found.service, found.metric, found.nats, since_s, strength=strength)
+
+    def going_wrong(self, now_s: float) -> Iterator[Sign]:
+        """Yield the current anomalies in requests and logs, highest score first."""
+        for row, nats, since_s in self._rows.broken(now_s):
+            # Spans and log lines can name any service. Report only monitored services.
+            if row.service in self._services:
+                yield Sign(
+                    row.service, row.signal, nats, since_s, row.other, strength=nats / THRESHOLD
+                )
+
+
+SystemWatch = Detector
+"""Its former name."""

@@ -1,0 +1,108 @@
+"""Detection of sustained error-log spikes and of new error messages. No I/O.
+
+Each time bin of a service's log is one observation (``engine.analysis.detection.persistence``). It is bad if
+it has more high-severity lines than usual, or a high-severity line with a new template. A bin
+counts once, because a single stack trace can have fifty lines.
+"""
+
+from math import sqrt
+
+from engine.analysis.detection.cusum_table import MOST_KINDS, OUTCRY, WARM_UP_S, Row, Rows
+from engine.analysis.diagnosis.lines import OVERDISPERSION
+from engine.telemetry.bins import BIN_S
+from engine.telemetry.history import LogKey, key_of
+from engine.telemetry.records import LogRecord
+from engine.telemetry.severity import LOUD
+from engine.telemetry.templates import TemplateMiner
+
+NEW_FOR_S = 600.0
+"""A log template counts as new for this long after it first appears."""
+LEARNING_BINS = 10
+"""Number of time bins from which a service's initial log baseline is learned."""
+RATE = BIN_S / NEW_FOR_S
+"""Weight of the latest bin in the moving average, which spans about ``NEW_FOR_S``."""
+SPREADS = 3.0
+
+
+class _Log:
+    """Log line counts and baseline of one service."""
+
+    __slots__ = ("bins", "lines", "loud", "new", "usual")
+
+    def __init__(self) -> None:
+        self.lines = self.loud = self.new = 0
+        """Counts of all, high-severity and new lines in the current bin."""
+        self.bins = 0
+        """Number of bins so far that contained any line."""
+        self.usual = 0.0
+        """Baseline number of high-severity lines per bin."""
+
+
+class LogSurges:
+    """Detects error-log spikes in all services. Lines must be added in time order."""
+
+    def __init__(self, rows: Rows) -> None:
+        self._rows = rows
+        self._templates = TemplateMiner()
+        self._seen_s: dict[LogKey, float] = {}
+        """Time at which each high-severity template first appeared in each service."""
+        self._logs: dict[str, _Log] = {}
+        self._bin: int | None = None
+        self._first_s: float | None = None
+        self.dropped = 0
+        """Number of lines dropped because there were too many services or templates."""
+
+    def add(self, line: LogRecord, times: int = 1) -> None:
+        """Find the template of a line that did not pass through a ``History``, and count the line."""
+        self.count(*key_of(self._templates, line), times)
+
+    def count(self, at_s: float, key: LogKey, times: int) -> None:
+        """Count ``times`` log lines with the same template."""
+        place = int(at_s // BIN_S)
+        if self._bin is None or self._first_s is None:
+            self._bin, self._first_s = place, at_s
+        if place > self._bin:
+            self._turn(at_s)
+            self._bin = place
+        log = self._logs.get(key.service)
+        if log is None:
+            if len(self._logs) >= MOST_KINDS:
+                self.dropped += times
+                return
+            log = self._logs[key.service] = _Log()
+        log.lines += times
+        if key.loudness == LOUD:
+            log.loud += times
+            log.new += times * self._is_new(at_s, key)
+
+    def _is_new(self, at_s: float, kind: LogKey) -> bool:
+        assert self._first_s is not None
+        first_s = self._seen_s.get(kind)
+        if first_s is None:
+            if len(self._seen_s) >= MOST_KINDS:
+                self.dropped += 1
+                return False
+            first_s = self._seen_s[kind] = at_s
+        # During warm-up every template is new, so none of them counts as new.
+        return at_s - first_s < NEW_FOR_S and first_s - self._first_s >= WARM_UP_S
+
+    def _turn(self, now_s: float) -> None:
+        """Evaluate the finished bin. Its observations are counted in the next bin."""
+        for service, log in self._logs.items():
+            if log.lines:
+                self._judge(service, log, now_s)
+
+    def _judge(self, service: str, log: _Log, now_s: float) -> None:
+        most = log.usual + SPREADS * sqrt(OVERDISPERSION * log.usual)
+        log.bins += 1
+        if log.bins <= LEARNING_BINS:
+            log.usual += (log.loud - log.usual) / log.bins
+        else:
+            self._rows.add(now_s, Row(service, OUTCRY), wrong=log.new > 0 or log.loud > most)
+            # Clip spikes so that they do not inflate the baseline.
+            log.usual += RATE * (min(log.loud, most + 1.0) - log.usual)
+        log.lines = log.loud = log.new = 0
+
+
+Outcry = LogSurges
+"""Its former name."""

@@ -1,0 +1,92 @@
+"""Partitioning of services into groups, to limit the time for one scoring step. No I/O.
+
+The cost of a step, and especially of adding signals, grows with the number of signals scored
+together. Each service is assigned to a group, with all its metrics, when it first appears. A system
+of ordinary size needs one group.
+"""
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from engine.analysis.detection.multivariate import Crowd, Standout
+from engine.analysis.detection.row_assembly import Gathering, Row, Signal
+
+ENOUGH_OF_GROUP = 1_000
+"""Once a group has this many signals, new services go into a new group."""
+MOST_OF_GROUP = 2_000
+"""Maximum number of signals per group. Samples of further signals are dropped and counted."""
+MOST_WAITING = 256
+"""Maximum number of row parts waiting to be scored. The oldest are dropped and counted."""
+
+
+class Judged(NamedTuple):
+    """The outliers in the latest row of one service group."""
+
+    at_s: float
+    """Timestamp of the row's first sample."""
+    group: int
+    standouts: Sequence[Standout]
+
+
+class _Group:
+    """A group of services whose metrics are scored together."""
+
+    def __init__(self, crowd: Crowd) -> None:
+        self.crowd = crowd
+        self.signals: set[Signal] = set()
+
+
+class MetricGroups:
+    """Assembles metric samples into rows and finds the outliers in each service group."""
+
+    def __init__(
+        self, services: Sequence[str], calls: Iterable[tuple[str, str]], step_s: float
+    ) -> None:
+        self._services, self._calls = dict.fromkeys(services), tuple(calls)
+        self._gathering = Gathering(step_s)
+        self._groups: list[_Group] = []
+        self._group_of: dict[str, int] = {}
+        self._waiting: deque[tuple[float, int, Row]] = deque()
+        self.dropped = 0
+        """Number of samples dropped because of ``MOST_OF_GROUP`` or because the queue was full."""
+
+    def add(self, at_s: float, signal: Signal, value: float) -> None:
+        """Add one metric sample."""
+        self._gathering.add(at_s, signal, value)
+
+    def judged(self, most: int | None = None) -> Iterator[Judged]:
+        """Score the completed rows and yield at most ``most`` results, one per group and row."""
+        for at_s, row in self._gathering.done():
+            self._waiting.extend((at_s, group, part) for group, part in self._parts(row))
+        while len(self._waiting) > MOST_WAITING:
+            self.dropped += len(self._waiting.popleft()[2])
+        for _ in range(len(self._waiting) if most is None else min(most, len(self._waiting))):
+            at_s, group, part = self._waiting.popleft()
+            yield Judged(at_s, group, self._groups[group].crowd.step(part))
+
+    def _parts(self, row: Row) -> Iterator[tuple[int, Row]]:
+        """Split a row by service group, omitting groups without samples."""
+        by_service: dict[str, Row] = {}
+        for signal, value in row.items():
+            if signal[0] in self._services:
+                by_service.setdefault(signal[0], {})[signal] = value
+        parts: dict[int, Row] = {}
+        for service, told in by_service.items():
+            place = self._group_of.get(service)
+            if place is None:
+                place = self._group_of[service] = self._with_room()
+            known = self._groups[place].signals
+            for signal, value in told.items():
+                if signal in known or len(known) < MOST_OF_GROUP:
+                    known.add(signal)
+                    parts.setdefault(place, {})[signal] = value
+                else:
+                    self.dropped += 1
+        yield from parts.items()
+
+    def _with_room(self) -> int:
+        """Return the index of the group for the next new service, creating a group if necessary."""
+        if not self._groups or len(self._groups[-1].signals) >= ENOUGH_OF_GROUP:
+            self._groups.append(_Group(Crowd(tuple(self._services), self._calls)))
+        return len(self._groups) - 1

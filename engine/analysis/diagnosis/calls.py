@@ -1,0 +1,252 @@
+"""Attribution of failed and slow calls to services, from per-link request counts. No I/O.
+
+A request that fails downstream also fails upstream. A service's incoming failures are therefore
+attributed to its callees up to the number of its failed outgoing calls, and the rest to the service
+itself. Latency is attributed in the same way. A link without request counts (such as a database
+link) shows refused connections but not failed statements, so a caller's apparent fault may be its
+database's.
+
+A suspect's score is the sum of the symptoms that its failure would explain: its own share in full,
+plus the share of each direct or indirect caller that goes through calls towards it. The deepest
+service with unexplained failures ranks first. A database ranks first when several of its callers
+fail together for no other reason. This is the "deepest anomalous" ordering (e.g. MicroRCA, NOMS
+2020) as a naive Bayes score.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
+
+from engine.analysis.diagnosis.evidence import LEAST_WEIGHT, MOST_OF_GROUND, Ground, Reason
+from engine.analysis.diagnosis.ranking import GROUND_WEIGHT
+from engine.core.stats.bayes import log_bayes_factor
+from engine.telemetry.series import Counts, LinkSeries
+
+Links = Mapping[tuple[str, str], LinkSeries]
+"""Request counts for each (caller, callee) pair."""
+
+RECENT_MS = 10_500
+TEMPERED = 0.5
+"""Multiplier for log Bayes factors, because the symptoms of one fault are not independent."""
+MOST_WEIGHT = 12.0
+"""Maximum log odds that one service's failures contribute, before ``TEMPERED`` is applied."""
+OVER_MS = 4_500
+"""A fault has ended after this long without bad calls. Later bad calls are a new fault."""
+ONSET_REACH_MS = 90_000
+LEAST_BAD = 3
+HIDDEN_SHARE = 0.8
+"""Share of a caller's own failures that may come from a callee whose failures are not counted."""
+UNHARMED = -1.5
+"""Log odds that each healthy caller adds to a callee whose failures are not counted."""
+LEAST_ATTEMPTS = 10
+
+
+class Trouble(NamedTuple):
+    """The symptoms of one service, derived from its incoming and outgoing calls."""
+
+    service: str
+    ground: Ground
+    """``FAILURES`` or ``TIME``, whichever is worse."""
+    weight: float
+    """Tempered log odds that incoming calls fail or are slow more often than the baseline."""
+    late_weight: float
+    """The weight of slow calls alone."""
+    caller: str
+    """The most affected caller."""
+    attempts: int
+    callee_shares: dict[str, float]
+    """Share of the symptoms that the calls to each callee would explain."""
+    onset_ms: int | None
+    """Start of the symptoms, estimated from the request counts."""
+    unanswered: int
+    """Number of callers that send bytes and receive none."""
+
+    @property
+    def own_share(self) -> float:
+        """Share of the symptoms that no outgoing call explains."""
+        return max(0.0, 1.0 - sum(self.callee_shares.values()))
+
+
+class Earned(NamedTuple):
+    """The evidence that one service's symptoms give for or against a suspect."""
+
+    suspect: str
+    weight: float
+    trouble: Trouble
+
+
+class Graph(NamedTuple):
+    """The call graph of the services."""
+
+    reached_by: Mapping[str, frozenset[str]]
+    """For each service, its direct and indirect callers and the service itself."""
+    hidden: Mapping[str, frozenset[str]]
+    """For each service whose failed statements are not counted on any link, its callers."""
+    ill: frozenset[tuple[str, str]] = frozenset()
+    """Broken (caller, callee) links to healthy callees. Services further down cannot be the cause."""
+
+
+def troubles(services: Sequence[str], links: Links, now_ms: int) -> dict[str, Trouble]:
+    """Return the symptoms of each service, in the order of ``services``."""
+    return {service: _trouble(service, links, now_ms) for service in services}
+
+
+def past_ill_links(seen: Mapping[str, Trouble], graph: Graph) -> dict[str, Trouble]:
+    """Return the symptoms, with those of each caller on a broken link attributed to the callee.
+
+    No counted call explains these failures.
+    """
+    found = dict(seen)
+    for caller, callee in graph.ill:
+        shares = {**found[caller].callee_shares, callee: 1.0}
+        found[caller] = found[caller]._replace(callee_shares=shares)
+    return found
+
+
+def earned(seen: Mapping[str, Trouble], graph: Graph) -> list[Earned]:
+    """Return the non-negligible evidence that each service's symptoms give about each suspect."""
+    found = []
+    for suspect in seen:
+        hidden = graph.hidden.get(suspect, frozenset())
+        for name, trouble in seen.items():
+            weight = trouble.weight * _explained(suspect, trouble, graph)
+            if name in hidden and trouble.weight <= 0 and trouble.attempts >= LEAST_ATTEMPTS:
+                weight = UNHARMED
+            if abs(weight) >= LEAST_WEIGHT:
+                found.append(Earned(suspect, weight, trouble))
+    return found
+
+
+def call_reasons(found: Sequence[Earned]) -> list[Reason]:
+    """Return one reason per suspect with a positive total, scaled to the range of other evidence."""
+    by_suspect: dict[str, list[Earned]] = defaultdict(list)
+    for each in found:
+        by_suspect[each.suspect].append(each)
+    totals = {name: sum(each.weight for each in of) for name, of in by_suspect.items()}
+    most = max(totals.values(), default=0.0)
+    if most <= 0:
+        return []
+    # Cancel out the ranking's weight for this evidence type. If the top total exceeds the cap,
+    # scale all totals down so that the top suspect gets the cap.
+    part = min(1.0 / GROUND_WEIGHT[Ground.CALLS], MOST_OF_GROUND / most)
+    reasons = []
+    for name, total in totals.items():
+        strongest = max(by_suspect[name], key=lambda each: each.weight).trouble
+        if total > 0:
+            reasons.append(Reason(name, Ground.CALLS, part * total, "calls", strongest.caller))
+    return reasons
+
+
+def _explained(suspect: str, trouble: Trouble, graph: Graph) -> float:
+    """Return the share of a service's symptoms that a fault in ``suspect`` would explain."""
+    if trouble.service == suspect:
+        return trouble.own_share
+    reached_by: Collection[str] = graph.reached_by.get(suspect, frozenset({suspect}))
+    on_the_way = sum(
+        share
+        for callee, share in trouble.callee_shares.items()
+        if callee == suspect
+        or (callee in reached_by and (trouble.service, callee) not in graph.ill)
+    )
+    if trouble.service in graph.hidden.get(suspect, frozenset()):
+        on_the_way += HIDDEN_SHARE * trouble.own_share
+    return min(1.0, on_the_way)
+
+
+# --- Symptoms of one service ----------------------------------------------------------------------
+
+
+def _trouble(service: str, links: Links, now_ms: int) -> Trouble:
+    into = {caller: at for (caller, callee), at in links.items() if callee == service}
+    failures, worst = _weight(into, Ground.FAILURES, now_ms)
+    late, latest = _weight(into, Ground.TIME, now_ms)
+    ground, weight, caller = Ground.FAILURES, failures, worst
+    if late > failures:
+        ground, weight, caller = Ground.TIME, late, latest
+    return Trouble(
+        service=service,
+        ground=ground,
+        weight=weight,
+        late_weight=late,
+        caller=caller,
+        attempts=sum(_recent(at, now_ms).attempts for at in into.values()),
+        callee_shares=_callee_shares(service, links, into, ground, now_ms),
+        onset_ms=_onset(into, ground, now_ms) if weight > 0 else None,
+        unanswered=sum(_is_unanswered(at, now_ms) for at in into.values()),
+    )
+
+
+def _recent(series: LinkSeries, now_ms: int) -> Counts:
+    return series.counts(now_ms - RECENT_MS, now_ms)
+
+
+def _bad(series: LinkSeries, counts: Counts, ground: Ground) -> int:
+    return series.failures(counts) if ground is Ground.FAILURES else counts.late
+
+
+def _weight(into: Mapping[str, LinkSeries], ground: Ground, now_ms: int) -> tuple[float, str]:
+    """Return the weight of the worst incoming link of a service, and that link's caller."""
+    best, worst = 0.0, ""
+    for caller, series in into.items():
+        counts, habit = _recent(series, now_ms), series.habit
+        usual = habit.error_share if ground is Ground.FAILURES else series.late_share
+        bad = _bad(series, counts, ground)
+        factor = log_bayes_factor(bad, counts.attempts, usual, habit.requests)
+        if bad >= LEAST_BAD and factor > best and not _is_over(series, ground, now_ms):
+            best, worst = min(MOST_WEIGHT, factor), caller
+    return TEMPERED * best, worst
+
+
+def _is_over(series: LinkSeries, ground: Ground, now_ms: int) -> bool:
+    """Check whether the link had at least five calls in the last seconds and all were good."""
+    counts = series.counts(now_ms - OVER_MS, now_ms)
+    return counts.attempts >= 5 and not _bad(series, counts, ground)
+
+
+def _is_unanswered(series: LinkSeries, now_ms: int) -> bool:
+    """Check whether the callee receives bytes but sends none, as a hung process does."""
+    counts = series.counts(now_ms - OVER_MS, now_ms)
+    return counts.asked_bytes > 0 and not counts.answered_bytes and counts.span_ms >= 1_500
+
+
+def _callee_shares(
+    service: str, links: Links, into: Mapping[str, LinkSeries], ground: Ground, now_ms: int
+) -> dict[str, float]:
+    """Return the share of incoming failures or excess latency that each outgoing link explains."""
+    incoming = sum(_amount(series, ground, now_ms) for series in into.values())
+    if incoming <= 0:
+        return {}
+    shares = {}
+    for (caller, callee), series in links.items():
+        if caller == service:
+            share = min(1.0, _amount(series, ground, now_ms) / incoming)
+            if share > 0:
+                shares[callee] = share
+    return shares
+
+
+def _amount(series: LinkSeries, ground: Ground, now_ms: int) -> float:
+    """Return the recent failures, or the milliseconds above baseline (estimated if not measured)."""
+    counts = _recent(series, now_ms)
+    if ground is Ground.FAILURES:
+        return series.failures(counts)
+    usual = series.habit.mean_ms
+    if counts.busy_ms and usual is not None:
+        return max(0.0, counts.busy_ms - usual * counts.requests)
+    return 1_000.0 * counts.late
+
+
+def _onset(into: Mapping[str, LinkSeries], ground: Ground, now_ms: int) -> int | None:
+    """Return the start of the most recent uninterrupted period with bad calls."""
+    begins = sorted(
+        (step.begin_ms - series.lag_ms, step.end_ms - series.lag_ms)
+        for series in into.values()
+        for step in series.steps(now_ms - ONSET_REACH_MS, now_ms)
+        if (bad := _bad(series, step.counts, ground)) and bad * 20 >= step.counts.attempts > 0
+    )
+    onset_ms = None
+    for begin_ms, end_ms in reversed(begins):
+        if onset_ms is not None and onset_ms - end_ms > OVER_MS:
+            break
+        onset_ms = begin_ms if onset_ms is None else min(onset_ms, begin_ms)
+    return onset_ms

@@ -1,0 +1,123 @@
+"""Entry point of root cause analysis: ranked suspects with a confidence, or no result. No I/O."""
+
+from collections.abc import Collection, Mapping, Sequence
+from math import exp, log
+from typing import NamedTuple
+
+import numpy as np
+
+from engine.analysis.diagnosis.deviation import Stretch, cut
+from engine.analysis.diagnosis.evidence import LEAST_WEIGHT, Ground, Reason
+from engine.analysis.diagnosis.families import Measure, family
+from engine.analysis.diagnosis.ranking import GROUND_WEIGHT, Ranking, Suspect, gather, ranked
+from engine.analysis.diagnosis.topology import topology
+from engine.telemetry.context import Page
+from engine.telemetry.history import History
+from engine.telemetry.rates import rated
+
+LEAD_STEPS = 2
+"""Number of samples by which a fault may precede the time at which it was noticed."""
+CHANCE = 0.05
+"""Significance level for the test of whether the alerting value differs from its baseline."""
+PLAIN = 2.0
+"""Top suspect's score at which the fault counts as real, whatever the alerting metric shows."""
+RULED_OUT = 0.05
+MOST_RULED_OUT = 8
+_HEARD_OF = (Ground.ALERT, Ground.LINES)
+
+
+class Finding(NamedTuple):
+    """The result of a root cause analysis."""
+
+    ranking: Ranking
+    confidence: float
+    """Probability that the top suspect is the root cause."""
+    stretch: Stretch
+
+    @property
+    def conclusive(self) -> bool:
+        """Whether the analysis found any suspect."""
+        return bool(self.ranking.suspects)
+
+    @property
+    def ruled_out(self) -> tuple[Suspect, ...]:
+        """Services that show symptoms but are not the root cause, most affected first."""
+        best = self.ranking.suspects[0].score if self.conclusive else 0.0
+        looked = [s for s in self.ranking.suspects[1:] if s.score < RULED_OUT * best]
+        return tuple(sorted(looked, key=lambda s: -s.suffered)[:MOST_RULED_OUT])
+
+
+NOTHING_FOUND = Ranking((), 1.0)
+
+
+def find(
+    history: History,
+    since_s: float,
+    now_s: float,
+    page: Page | None,
+    *,
+    told: bool,
+    known: Sequence[Reason] = (),
+    weights: Mapping[Ground, float] = GROUND_WEIGHT,
+    excused: Collection[str] = (),
+) -> Finding:
+    """Find the root cause of a fault at about ``since_s``, using data up to ``now_s``.
+
+    ``told`` means that ``since_s`` is the start of the fault, not the time it was noticed. With a
+    ``page``, nothing is found unless the alerting metric or one of its dependencies deviates from
+    its baseline.
+
+    ``known`` is evidence from outside ``history``: request counts (``engine.analysis.diagnosis.calls``) and
+    live state (``engine.analysis.diagnosis.facts``). For ``excused`` services only ``known`` evidence
+    counts, without alerts and logs.
+    """
+    lead_s = 0.0 if told else LEAD_STEPS * history.step_s
+    stretch = Stretch(since_s - lead_s, now_s, page.at_s if page is not None else None)
+    callees = topology(history)
+    reasons = [it for it in gather(history, callees, stretch, page) if it.service not in excused]
+    reasons += [it for it in known if it.service not in excused or it.ground not in _HEARD_OF]
+    ranking = ranked(history.services, reasons, callees, page, weights)
+    suspects = tuple(s for s in ranking.suspects if s.score >= LEAST_WEIGHT)
+    if not suspects or (page is not None and not _is_real(history, page, stretch, suspects[0])):
+        return Finding(NOTHING_FOUND, 0.0, stretch)
+    ranking = ranking._replace(suspects=suspects)
+    return Finding(ranking, confidence([s.score for s in suspects]), stretch)
+
+
+def _is_real(history: History, page: Page, stretch: Stretch, best: Suspect) -> bool:
+    """Check whether the alerting metric deviates significantly, or the top score is high enough."""
+    if best.score >= PLAIN:
+        return True
+    series = history.series.get((page.service, page.metric))
+    if series is None:
+        return False
+    paged = cut(rated(page.metric, series), *stretch.with_lead)
+    if paged.focus < 0 or not len(paged.before):
+        return False
+    off = paged.before - np.median(paged.before)
+    now = paged.within[paged.focus] - np.median(paged.before)
+    measure = family(page.metric).measure
+    if measure in (Measure.LATENCY, Measure.FAILURES):
+        as_far = np.count_nonzero(off >= now)
+    elif measure is Measure.AVAILABILITY:
+        as_far = np.count_nonzero(off <= now)
+    else:
+        as_far = np.count_nonzero(np.abs(off) >= abs(now))
+    return bool((1 + as_far) / (1 + len(off)) <= CHANCE)
+
+
+LEAD_WEIGHT = 1.6
+STRENGTH_WEIGHT = 0.5
+DOUBT = -0.6
+"""Coefficients of the confidence model, for the lead over the runner-up and for the top score.
+
+The three values are set by hand. ``docs/diagnosis.md`` reports their calibration.
+"""
+
+
+def confidence(scores: Sequence[float]) -> float:
+    """Return the probability that the top suspect is the root cause, given scores in descending order."""
+    first, second = scores[0], scores[1] if len(scores) > 1 else LEAST_WEIGHT
+    lead = log(first / max(second, LEAST_WEIGHT))
+    odds = DOUBT + LEAD_WEIGHT * lead + STRENGTH_WEIGHT * log(1.0 + first)
+    return 1.0 / (1.0 + exp(-odds))

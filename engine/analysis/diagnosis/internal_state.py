@@ -1,0 +1,99 @@
+"""Evidence from a service's internal state: configuration, locks, capacity and load. No I/O.
+
+The data comes from the orchestrator's status and from request counts. Each item identifies a type
+of fault that a restart does not fix.
+"""
+
+from collections.abc import Iterator, Mapping
+from types import MappingProxyType
+from typing import NamedTuple
+
+from engine.analysis.diagnosis.evidence import Ground, Reason
+from engine.core.types import FaultKind
+
+TOLD = 7.0
+"""Weight of a blocking session or a full data store, on a par with an orchestrator finding."""
+FLOODED = 3.0
+SURELY = 14.0
+"""Weight of an explicitly reported fault type. It outweighs all others, such as crash or hang."""
+PER_TIMES = 14.0
+"""Weight of overload per multiple of normal load above 1. Below about 1.5 times, errors are as likely."""
+PLAINLY = 11.0
+"""Weight of a cause named in a log, or of resource exhaustion.
+
+It outweighs the symptoms seen by callers and a preceding release.
+"""
+UNANSWERED = 9.0
+"""Weight of an unreachable service, and the cap for a hang, which looks the same to callers.
+
+It outweighs a preceding release.
+"""
+NAMED: Mapping[str, FaultKind] = MappingProxyType(
+    {
+        "disk-full": FaultKind.USED_UP,
+        "database-full": FaultKind.USED_UP,
+        "inodes-used-up": FaultKind.USED_UP,
+        "shared-memory-full": FaultKind.USED_UP,
+        "kernel-limit": FaultKind.USED_UP,
+        "threads-used-up": FaultKind.USED_UP,
+        "quota-used-up": FaultKind.USED_UP,
+        "memory-limit": FaultKind.USED_UP,
+        "memory-used-up": FaultKind.USED_UP,
+        "files-used-up": FaultKind.USED_UP,
+        "connections-used-up": FaultKind.USED_UP,
+        "locked": FaultKind.LOCKED,
+        "credential-refused": FaultKind.REFUSED,
+        "certificate-expired": FaultKind.REFUSED,
+        "certificate-out-of-time": FaultKind.REFUSED,
+        "license-expired": FaultKind.REFUSED,
+        "name-not-resolved": FaultKind.UNREACHABLE,
+    }
+)
+"""Fault type for each known cause that a log can name."""
+
+
+class Inside(NamedTuple):
+    """The internal state of one service."""
+
+    settings_ms: int | None = None
+    """Time of the latest configuration change, if it is recent."""
+    waiting: int = 0
+    """Number of sessions blocked by one session that holds a lock."""
+    is_full: bool = False
+    """Whether the service's storage is full."""
+    asked_times: float = 0.0
+    """Load as a multiple of the baseline, if the service receives more requests than it answers."""
+    is_cut_off: bool = False
+    """Whether callers cannot reach the service although it is up and counts no errors itself."""
+    has_ill_run: bool = False
+    """Whether one of the service's instances is unresponsive while others respond."""
+    named: str = ""
+    """ID in ``engine.telemetry.known_causes`` of the cause that the service's log names."""
+
+
+def inside_reasons(service: str, inside: Inside) -> Iterator[Reason]:
+    """Yield the evidence against ``service`` from its internal state."""
+    if inside.waiting:
+        words = f"{inside.waiting} sessions wait for one that holds a lock"
+        yield Reason(service, Ground.EVENTS, TOLD, words)
+    if inside.is_full:
+        yield Reason(service, Ground.EVENTS, TOLD, "it is full and refuses more")
+    if inside.has_ill_run:
+        yield Reason(service, Ground.EVENTS, TOLD, "one of its runs does not answer")
+    if inside.asked_times:
+        yield Reason(service, Ground.RESOURCE, FLOODED, "requests")
+
+
+def inside_weights(inside: Inside) -> dict[FaultKind, float]:
+    """Return the weight of each fault type that the internal state indicates, if any."""
+    weights = {
+        FaultKind.HANG: SURELY if inside.has_ill_run else 0.0,
+        FaultKind.LOCKED: SURELY if inside.waiting else 0.0,
+        FaultKind.USED_UP: SURELY if inside.is_full else 0.0,
+        FaultKind.UNREACHABLE: UNANSWERED if inside.is_cut_off else 0.0,
+        FaultKind.OVERLOADED: min(PLAINLY, PER_TIMES * max(0.0, inside.asked_times - 1.0)),
+    }
+    if inside.named in NAMED:
+        kind = NAMED[inside.named]
+        weights[kind] = max(PLAINLY, weights.get(kind, 0.0))
+    return {kind: weight for kind, weight in weights.items() if weight}

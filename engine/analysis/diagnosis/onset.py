@@ -1,0 +1,70 @@
+"""Estimation of when a fault began, by following each signal back in time. No I/O."""
+
+from collections.abc import Iterable
+
+import numpy as np
+
+from engine.analysis.diagnosis.deviation import LEAST_BEFORE, Stretch
+from engine.analysis.diagnosis.ranking import Suspect
+from engine.core.stats.sample import NORMAL_MAD
+from engine.telemetry.context import Page
+from engine.telemetry.history import History, Series
+from engine.telemetry.rates import rated
+
+REACH_S = 3_600.0
+"""Maximum time to look back for the start of a fault."""
+OFF = 4.0
+"""Distance from the baseline, in scales, at which a sample is anomalous."""
+MOST_GAP_STEPS = 2
+MOST_SUSPECTS = 3
+
+
+def onset_s(
+    history: History, suspects: tuple[Suspect, ...], page: Page | None, stretch: Stretch
+) -> float:
+    """Return the earliest time since which a suspect's metric or the alerting one stayed anomalous."""
+    found = [stretch.from_s if page is None else page.at_s]
+    return min([*found, *_of_series(history, suspects, page, stretch)])
+
+
+def _of_series(
+    history: History, suspects: tuple[Suspect, ...], page: Page | None, stretch: Stretch
+) -> Iterable[float]:
+    told = {
+        (suspect.service, reason.signal)
+        for suspect in suspects[:MOST_SUSPECTS]
+        for reason in suspect.reasons
+    }
+    if page is not None:
+        told.add((page.service, page.metric))
+    for key in told:
+        series = history.series.get(key)
+        began = None if series is None else _began(rated(key[1], series), stretch)
+        if began is not None:
+            yield began
+
+
+def _began(series: Series, stretch: Stretch) -> float | None:
+    """Return when the series left its baseline of the previous hour, or None if it did not."""
+    times = np.frombuffer(series.times_s, dtype=np.float64)
+    values = np.frombuffer(series.values, dtype=np.float64)
+    last = int(np.searchsorted(times, stretch.to_s, side="right"))
+    first = int(np.searchsorted(times, stretch.from_s - REACH_S))
+    middle = (first + int(np.searchsorted(times, stretch.from_s))) // 2
+    habit = values[:middle] if middle >= LEAST_BEFORE else values[:0]
+    if not len(habit):
+        return None
+    usual = float(np.median(habit))
+    spread = NORMAL_MAD * float(np.median(np.abs(habit - usual)))
+    tail = float(np.quantile(np.abs(habit - usual), 0.95)) / 1.96
+    scale = max(spread, tail, 0.05 * abs(usual), 0.02 * float(np.abs(values[:last]).max()), 1e-12)
+    off = np.flatnonzero(np.abs(values[middle:last] - usual) > OFF * scale) + middle
+    within = off[times[off] >= stretch.from_s]
+    if not len(within):
+        return None
+    place = int(within[0])
+    for earlier in off[off < place][::-1]:
+        if place - int(earlier) > MOST_GAP_STEPS:
+            break
+        place = int(earlier)
+    return float(times[place])

@@ -1,0 +1,22 @@
+"""Instructions for removing Kubernetes permissions that the user applied manually."""
+
+from pathlib import Path
+
+from engine.config.loader import read_settings
+from engine.core.codec import Malformed
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.rights import without_rights
+
+__all__ = ["tell_of_rights"]
+
+
+def tell_of_rights(config: Path) -> None:
+    """Print the commands that remove the permissions of ``connect --rights`` from a cluster."""
+    try:
+        resources = read_settings(config)[0].resources.values() if config.exists() else ()
+    except Malformed:
+        return  # Without readable settings the cluster is unknown.
+    lines = [*without_rights(it for it in resources if isinstance(it, Kubernetes))]
+    if lines:
+        print("if you have applied the rights of main.py connect --rights, take them back:")
+        print(*(f"  {line}" for line in lines), sep="\n")

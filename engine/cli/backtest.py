@@ -1,0 +1,480 @@
+"""``main.py hindsight``: runs a backtest of detection and diagnosis on Prometheus history."""
+
+import argparse
+import asyncio
+import os
+import re
+import sys
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+from urllib.parse import urlsplit
+
+from engine.cli import CommandError
+from engine.cli.report import since_ms
+from engine.core.codec import Malformed
+from engine.core.io.files import replace_file
+
+if TYPE_CHECKING:
+    from engine.incidents.backtest.analysis import Counted, Noticed
+    from engine.incidents.backtest.comparison import Compared
+    from engine.incidents.backtest.past_alerts import Firing, Telling
+    from engine.incidents.backtest.prometheus_client import Past
+    from engine.incidents.backtest.query_plan import Stretch
+    from engine.incidents.backtest.report import Basis, Report
+    from engine.incidents.backtest.response_cache import Kept
+    from engine.incidents.backtest.responses import Grid, Series
+    from engine.incidents.backtest.source_coverage import Reached
+    from engine.telemetry.adapters.prometheus_settings import Server
+    from engine.telemetry.context import Change
+    from engine.telemetry.service_names import ServiceNames
+
+__all__ = ["add_arguments", "run"]
+
+REPORT, SETTINGS = "hindsight.html", "hindsight.toml"
+FORMATS = {".html": "HTML", ".md": "Markdown", ".json": "JSON"}
+HABIT_STEPS = 720
+"""Samples taken from the previous chunk so that each chunk can be analysed alone: 12 hours at one a minute."""
+ROUNDED_S = 7_200
+"""Tolerance for the start of the server's data, which is known only to the hour."""
+LEAST_SPAN_S = 1_800
+"""Minimum period. A shorter one is not enough to learn a baseline."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--prometheus",
+        required=True,
+        metavar="URL",
+        help="the server, or whatever speaks its HTTP API: Thanos, Mimir, VictoriaMetrics; it is read, not changed",
+    )
+    parser.add_argument(
+        "--since",
+        type=since_ms,
+        default="30d",
+        metavar="TIME",
+        help="from 30d ago (default), 2026-05-01 or 36h on",
+    )
+    parser.add_argument(
+        "--until",
+        type=since_ms,
+        metavar="TIME",
+        help="as --since, and as far as that (default: now)",
+    )
+    parser.add_argument(
+        "--out",
+        type=Path,
+        action="append",
+        metavar="FILE",
+        help=f"the report: .html, .md or .json by its name (default: {REPORT}); can be repeated",
+    )
+    parser.add_argument(
+        "--label",
+        default="",
+        help="the label that tells your services apart (default: it is found)",
+    )
+    parser.add_argument(
+        "--token-file",
+        default="",
+        metavar="FILE",
+        help="a 0600 file with a bearer token for the server",
+    )
+    parser.add_argument(
+        "--tenant",
+        default="",
+        metavar="ID",
+        help="send this tenant as X-Scope-OrgID, which Mimir and Cortex require (default: none)",
+    )
+    parser.add_argument(
+        "--releases",
+        type=Path,
+        action="append",
+        default=[],
+        metavar="PATH",
+        help="a git checkout, whose tags are releases, or CSV or JSON with time, service and release; can be repeated",
+    )
+    parser.add_argument(
+        "--pages",
+        type=Path,
+        action="append",
+        default=[],
+        metavar="FILE",
+        help="CSV or JSON of pages or incidents, for instance PagerDuty's export; can be repeated",
+    )
+    parser.add_argument(
+        "--log",
+        action="extend",
+        nargs="+",
+        default=[],
+        metavar="[SERVICE=]FILE",
+        help="logs of services, whose rotated and compressed predecessors are read too",
+    )
+    parser.add_argument(
+        "--also",
+        action="append",
+        default=[],
+        choices=("journald", "docker", "kubernetes"),
+        help="what this machine's tools remember: the journal, and events of containers; can be repeated",
+    )
+    parser.add_argument(
+        "--settings",
+        type=Path,
+        metavar="FILE",
+        help=f"where the settings go that it recommends (default: {SETTINGS}, unless that exists)",
+    )
+
+
+def run(args: argparse.Namespace) -> int:
+    """Query the server, analyse the data and write the report.
+
+    Raises:
+        CommandError: The server or a file cannot be used.
+    """
+    outs = args.out or [Path(REPORT)]
+    _check(args, outs)
+    try:
+        return _run(args, outs)
+    except Malformed as error:
+        _clear()
+        raise CommandError(str(error)) from None
+    except KeyboardInterrupt:
+        _clear()
+        print("broken off; the same command goes on from here", file=sys.stderr)
+        raise
+
+
+def _check(args: argparse.Namespace, outs: Sequence[Path]) -> None:
+    from engine.telemetry.adapters.prometheus_settings import TENANT_PATTERN
+
+    try:
+        parts = urlsplit(args.prometheus)
+    except ValueError:
+        parts = urlsplit("")
+    if parts.scheme not in ("http", "https") or not parts.hostname:
+        raise CommandError(
+            "--prometheus: write an address, as in http://localhost:9090", exit_code=2
+        )
+    if "@" in parts.netloc:
+        raise CommandError(
+            "--prometheus: leave the password out; --token-file names a token", exit_code=2
+        )
+    if not re.match(TENANT_PATTERN, args.tenant):
+        raise CommandError(
+            f"--tenant: {args.tenant[:80]!r} is not a tenant ID. Use ASCII without spaces.",
+            exit_code=2,
+        )
+    if args.label and not args.label.isidentifier():
+        raise CommandError(
+            f"--label: {args.label!r} is no label; as in --label service", exit_code=2
+        )
+    # Check the output paths before a run that may take an hour.
+    for option, path in [*(("--out", it) for it in outs), ("--settings", _settings_path(args))]:
+        folder = path.absolute().parent
+        if path.is_dir() or not folder.is_dir():
+            raise CommandError(f"{path}: name a file in a folder that is there", exit_code=2)
+        if not os.access(folder, os.W_OK):
+            raise CommandError(
+                f"{path}: you may not write into {folder}; {option} names another file", exit_code=2
+            )
+    for path in outs:
+        if path.suffix.lower() not in FORMATS:
+            raise CommandError(
+                f"--out {path}: its name has to end with {', '.join(FORMATS)}", exit_code=2
+            )
+    if args.settings and args.settings.exists():
+        raise CommandError(
+            f"--settings {args.settings}: it exists already; name a new file", exit_code=2
+        )
+
+
+def _settings_path(args: argparse.Namespace) -> Path:
+    return args.settings or Path(SETTINGS)
+
+
+def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
+    import platformdirs
+
+    from engine.cli.backtest_inputs import Brought, look_nearby
+    from engine.incidents.backtest.comparison import alone, compared
+    from engine.incidents.backtest.prometheus_client import gather
+    from engine.incidents.backtest.query_plan import Stretch
+    from engine.incidents.backtest.report import Report, headline
+    from engine.incidents.backtest.response_cache import Kept
+    from engine.incidents.postmortem.escaping import plain
+    from engine.telemetry.adapters.prometheus_settings import Server
+    from engine.telemetry.service_names import ServiceNames
+
+    until_s = args.until // 1_000 if args.until else int(time.time())
+    since_s = args.since // 1_000
+    if since_s > until_s - LEAST_SPAN_S:
+        raise CommandError(
+            "--since: at least half an hour has to lie behind it, as in --since 30d", exit_code=2
+        )
+    # Read these first, so that an invalid file is reported before minutes of querying.
+    brought = Brought(args.releases, args.pages)
+    # Absolute, because the path goes into settings that may be used from another directory.
+    token_file = str(Path(args.token_file).absolute()) if args.token_file else ""
+    server = Server(args.prometheus, (), token_file=token_file, tenant=args.tenant)
+    cache = platformdirs.user_cache_path("incident-commander") / "hindsight"
+    # One address may have many tenants, each with its own data.
+    kept = Kept(cache, server.url + server.token_file + server.tenant)
+    try:
+        span = kept.begin(args.label, Stretch(since_s, until_s))
+    except OSError as error:
+        raise CommandError(
+            f"{cache}: answers cannot be kept there: {error.strerror}; XDG_CACHE_HOME=/tmp/… names another folder"
+        ) from None
+    past = asyncio.run(gather(server, span, args.label, kept, _Progress("answers")))
+    names = ServiceNames(past.services)
+    changes, pages = brought.read(names)
+    nearby = look_nearby(args.log, args.also, names, *past.span)
+    alerts, older, starts = _beside(past, kept, names)
+    notes = [*brought.notes, *([f"{older} alerts, the oldest, were left out."] if older else [])]
+    reached = [
+        *_reached("alerts (ALERTS)", (it.from_s for it in alerts)),
+        *(_reached("releases", (it.at_s for it in changes)) if args.releases else ()),
+        *(_reached("pages", (it.from_s for it in pages)) if args.pages else ()),
+        *nearby.reached,
+    ]
+    pages = [it for it in pages if past.span.from_s <= it.from_s <= past.span.to_s]
+    noticed = _judged(past, kept, changes, nearby.lines)
+    found = compared(noticed, [*alerts, *pages], [*changes, *starts, *nearby.starts])
+    report = Report(
+        _basis(server.url, past, span, notes, reached),
+        tuple(found),
+        tuple(alone(found, [*alerts, *pages])),
+        tuple(changes),
+        _settings(server, past, kept, found, [*starts, *nearby.starts], [*alerts, *pages]),
+    )
+    kept.end()
+    _clear()
+    _write(report, outs)
+    try:
+        _write_settings(_settings_path(args), report.settings, past.services)
+    finally:
+        # Print last, so that the files are written even if the pipe closes early (``| head``).
+        for line in headline(report):
+            print(plain(line))
+    return 0
+
+
+# --- Analysis -------------------------------------------------------------------------------------
+
+
+class _Job(NamedTuple):
+    """One chunk of the period, to be analysed in a worker process."""
+
+    kept: "Kept"
+    past: "Past"
+    place: int
+    changes: tuple["Change", ...]
+    lines: tuple["Counted", ...] = ()
+    """Log line counts, from the start of the previous chunk onwards."""
+
+
+def _reached(source: str, times: Iterable[float]) -> list["Reached"]:
+    """Return how far back the data of ``source`` goes."""
+    from engine.incidents.backtest.source_coverage import Reached
+
+    return [Reached(source, min(times, default=None))]
+
+
+def _judged(
+    past: "Past", kept: "Kept", changes: Sequence["Change"], lines: Sequence["Counted"]
+) -> list["Noticed"]:
+    """Analyse all chunks in parallel and merge the results."""
+    from engine.cli.parallel import spread
+    from engine.incidents.backtest.analysis import merged
+    from engine.incidents.backtest.log_counts import between
+
+    stretches, progress = past.plan.stretches, _Progress("stretches judged")
+    total, found = len(stretches), list["Noticed"]()
+    jobs = (
+        _Job(kept, past, place, tuple(changes), between(lines, begin.from_s, stretch.to_s))
+        for place, (begin, stretch) in enumerate(
+            zip((stretches[0], *stretches), stretches, strict=False)
+        )
+    )
+    began_s = time.monotonic()
+    for done, noticed in enumerate(spread(_judge, jobs), 1):
+        found += noticed
+        progress(done, total, (time.monotonic() - began_s) / done * (total - done))
+    return merged(found, past.plan.step_s)
+
+
+def _judge(job: _Job) -> list["Noticed"]:
+    from engine.incidents.backtest.analysis import Fleet, judge
+
+    past = job.past
+    stretch = past.plan.stretches[job.place]
+    changes = [it for it in job.changes if it.at_s <= stretch.to_s]
+    rates = frozenset(it.metric for it in past.plan.queries if it.is_rate)
+    fleet = Fleet(past.services, past.calls, rates)
+    return judge(_grids(job), job.lines, fleet, changes, past.plan.step_s, stretch.from_s)
+
+
+def _grids(job: _Job) -> Iterator["Grid"]:
+    """Yield the end of the previous chunk's samples, then this chunk's samples."""
+    from engine.incidents.backtest.responses import on_grid
+
+    plan = job.past.plan
+    for place in range(max(0, job.place - 1), job.place + 1):
+        stretch = plan.stretches[place]
+        answers = (
+            (asked, series)
+            for asked in plan.queries
+            for series in job.kept.series(asked, stretch, plan.step_s)
+        )
+        grid = on_grid(answers, plan.label, stretch, plan.step_s)
+        yield grid if place == job.place else grid.end(HABIT_STEPS)
+
+
+def _beside(
+    past: "Past", kept: "Kept", names: "ServiceNames"
+) -> tuple[list["Telling"], int, list["Change"]]:
+    """Return the alerts that fired, the number of alerts left out, and the service starts."""
+    from engine.incidents.backtest.past_alerts import alerts_of, firings, starts_of
+    from engine.incidents.backtest.query_plan import ALERTS
+
+    plan, fired, started = past.plan, list["Firing"](), list["Series"]()
+    for asked in plan.beside:
+        for stretch in plan.stretches:
+            for found in kept.series(asked, stretch, plan.step_s):
+                if asked.metric == ALERTS:
+                    fired += firings(found, names, plan.label)
+                else:
+                    started += found
+    return *alerts_of(fired, plan.step_s), starts_of(started, plan.label)
+
+
+# --- Report ---------------------------------------------------------------------------------------
+
+
+def _basis(
+    url: str, past: "Past", asked: "Stretch", notes: Sequence[str], reached: Sequence["Reached"]
+) -> "Basis":
+    from engine.incidents.backtest.report import Basis
+
+    plan, left_out = past.plan, list[str]()
+    if plan.left_out:
+        left_out.append(
+            f"{plan.left_out} further metrics were not asked for: those that tell less of trouble."
+        )
+    if past.unanswered:
+        left_out.append(f"The server could not tell all of {', '.join(past.unanswered)}.")
+    return Basis(
+        url,
+        past.span.from_s,
+        past.span.to_s,
+        plan.step_s,
+        past.sample_s,
+        past.services,
+        plan.label,
+        tuple((it.metric, it.promql) for it in plan.queries),
+        (*left_out, *notes),
+        tuple(reached),
+        past.span.to_s - asked.from_s if past.span.from_s - asked.from_s > ROUNDED_S else 0.0,
+    )
+
+
+def _write(report: "Report", outs: Sequence[Path]) -> None:
+    from engine.incidents.backtest.report import as_json, in_html, in_markdown
+
+    for path in outs:
+        kind = FORMATS[path.suffix.lower()]
+        text = (
+            as_json(report)
+            if kind == "JSON"
+            else (in_html if kind == "HTML" else in_markdown)(report, None)
+        )
+        replace_file(path, text)
+        print(f"wrote {path}", file=sys.stderr)
+
+
+def _settings(
+    server: "Server",
+    past: "Past",
+    kept: "Kept",
+    found: Sequence["Compared"],
+    starts: Sequence["Change"],
+    told: Sequence["Telling"],
+) -> str:
+    """Return the recommended settings for this fleet as TOML."""
+    from engine.incidents.backtest.responses import on_grid
+    from engine.incidents.backtest.settings_text import (
+        Limit,
+        Watched,
+        kept_permille,
+        limit_of,
+        noisy,
+        restarted,
+        settings_text,
+    )
+
+    plan, counted, most = (
+        past.plan,
+        {"requests": 0.0, "errors": 0.0},
+        dict[tuple[str, str], float](),
+    )
+    for asked in plan.queries:
+        if asked.metric not in counted and not limit_of(asked.metric, 1.0):
+            continue
+        for stretch in plan.stretches:
+            answers = [(asked, it) for it in kept.series(asked, stretch, plan.step_s)]
+            grid = on_grid(answers, plan.label, stretch, plan.step_s)
+            if asked.metric in counted:
+                counted[asked.metric] += float(grid.values[grid.values > 0].sum())
+                continue
+            for signal, row in zip(grid.signals, grid.values, strict=True):
+                most[signal] = max(most.get(signal, 0.0), float(row[row >= 0].max(initial=0.0)))
+    has_both = {"requests", "errors"} <= {it.metric for it in plan.queries}
+    permille = kept_permille(counted["requests"], counted["errors"]) if has_both else 0
+    limits = [
+        Limit(*signal, *bound)
+        for signal, top in most.items()
+        if (bound := limit_of(signal[1], top))
+    ]
+    known = (server.url, server.token_file, past.services, past.calls, permille)
+    fleet = Watched(*known, noisy(found), restarted(starts, found, told), limits, server.tenant)
+    return settings_text(fleet, plan)
+
+
+def _write_settings(path: Path, text: str, services: Sequence[str]) -> None:
+    from engine.cli.edited_settings import check
+
+    if not services:
+        print(
+            "no service could be told apart, so there are no settings to recommend; --label names the label that does",
+            file=sys.stderr,
+        )
+        return
+    if path.exists():
+        print(f"{path} stays as it is; --settings names another file", file=sys.stderr)
+        return
+    check(text, path)
+    replace_file(path, text)
+    print(
+        f"wrote {path}; this watches these services from now on: main.py connect {path}",
+        file=sys.stderr,
+    )
+
+
+class _Progress:
+    """A progress line. It is rewritten in place on a terminal, and otherwise printed every 10 %."""
+
+    def __init__(self, what: str) -> None:
+        self._what, self._told = what, 0
+
+    def __call__(self, done: int, total: int, left_s: float) -> None:
+        text = f"{done} of {total} {self._what}, about {left_s:.0f} s to go"
+        if sys.stderr.isatty():
+            print(f"\r\033[K{text}", end="", file=sys.stderr, flush=True)
+        elif 10 * done // total > self._told:
+            self._told = 10 * done // total
+            print(text, file=sys.stderr, flush=True)
+
+
+def _clear() -> None:
+    if sys.stderr.isatty():
+        print("\r\033[K", end="", file=sys.stderr, flush=True)

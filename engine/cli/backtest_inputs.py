@@ -1,0 +1,134 @@
+"""Extra inputs for a backtest: tables of releases and pages, git tags, and local logs."""
+
+import asyncio
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+from engine.cli import CommandError
+from engine.core.codec import Malformed
+
+if TYPE_CHECKING:
+    from engine.incidents.backtest.analysis import Counted
+    from engine.incidents.backtest.past_alerts import Telling
+    from engine.incidents.backtest.source_coverage import Reached
+    from engine.telemetry.context import Change
+    from engine.telemetry.service_names import ServiceNames
+
+__all__ = ["Brought", "Nearby", "look_nearby"]
+
+MOST_TABLE_BYTES = 64 << 20
+
+
+class Brought:
+    """The tables and git repositories given for a backtest. Each git tag counts as a release."""
+
+    def __init__(self, releases: Sequence[Path], pages: Sequence[Path]) -> None:
+        from engine.telemetry.service_names import ServiceNames
+
+        self._tags = {it: _tags(it) for it in releases if it.is_dir()}
+        self._releases = {it: _text(it) for it in releases if not it.is_dir()}
+        self._pages = {it: _text(it) for it in pages}
+        self.notes: list[str] = []
+        """Notes on input that was skipped or had to be guessed."""
+        self.read(ServiceNames(()))
+
+    def read(self, names: "ServiceNames") -> tuple[list["Change"], list["Telling"]]:
+        """Return the releases and pages, with service names resolved through ``names``."""
+        from engine.incidents.backtest.tables import changes_in, pages_in
+        from engine.incidents.backtest.tags import releases_in
+
+        changes, told, path = list["Change"](), list["Telling"](), Path()
+        self.notes = []
+        for path, tags in self._tags.items():
+            changes += releases_in(tags, path.resolve().name, names)
+        try:
+            for path, text in self._releases.items():
+                releases = changes_in(text, names, None)
+                changes += releases.found
+                self.notes += (f"{path.name}: {it}" for it in releases.notes)
+            for path, text in self._pages.items():
+                pages = pages_in(text, names, None)
+                told += pages.found
+                self.notes += (f"{path.name}: {it}" for it in pages.notes)
+        except Malformed as error:
+            raise CommandError(f"{path}: {error}", exit_code=2) from None
+        return sorted(changes, key=lambda it: it.at_s), told
+
+
+def _tags(repository: Path) -> list[tuple[float, str, str]]:
+    from engine.incidents.git_changes import tags_in
+
+    try:
+        tags = tags_in(repository)
+    except Malformed as error:
+        raise CommandError(f"--releases {repository}: {error}", exit_code=2) from None
+    if not tags:
+        raise CommandError(f"--releases {repository}: it has no tags", exit_code=2)
+    return tags
+
+
+def _text(path: Path) -> str:
+    from engine.core.io.bounded_files import bytes_in
+    from engine.incidents.backtest.tables import text_of
+
+    try:
+        return text_of(bytes_in(path, MOST_TABLE_BYTES, "leave out what is older than you ask for"))
+    except OSError as error:
+        raise CommandError(f"{path}: cannot be read: {error.strerror}", exit_code=2) from None
+
+
+class Nearby(NamedTuple):
+    """Log lines and service starts that this machine recorded during the backtest period."""
+
+    lines: Sequence["Counted"]
+    starts: Sequence["Change"]
+    reached: Sequence["Reached"]
+
+
+def look_nearby(
+    logs: Sequence[str], kinds: Sequence[str], names: "ServiceNames", from_s: int, to_s: int
+) -> Nearby:
+    """Read the log files in ``logs`` (``PATH`` or ``SERVICE=PATH``) and the sources in ``kinds``.
+
+    Raises:
+        CommandError: A log cannot be matched to a service.
+    """
+    from engine.incidents.backtest.local_history import events_of, read_journal, read_log
+    from engine.incidents.backtest.log_counts import Tally
+    from engine.incidents.backtest.source_coverage import Reached
+
+    tally, starts, reached = Tally(from_s, to_s), list["Change"](), list["Reached"]()
+    for path, service in [(_path(it), _writer(it, names)) for it in logs]:
+        print(f"reading {path} and its predecessors", file=sys.stderr, flush=True)
+        reached.append(read_log(path, service, from_s, tally))
+    for kind in dict.fromkeys(kinds):
+        if kind == "journald":
+            reached.append(read_journal(names, from_s, to_s, tally))
+            continue
+        events, note = asyncio.run(events_of(kind, names, from_s, to_s))
+        starts += events.starts
+        for record in events.troubles:
+            tally.add(record)
+        reached.append(Reached(f"events of {kind.capitalize()}", events.first_s, note))
+    return Nearby(tally.lines(), starts, reached)
+
+
+def _path(said: str) -> Path:
+    return Path(said.partition("=")[2] or said)
+
+
+def _writer(said: str, names: "ServiceNames") -> str:
+    """Return the service that writes a log, from ``SERVICE=`` or else the file or directory names."""
+    named, _, path = said.rpartition("=")
+    parts = (
+        [named] if named else [Path(path).name.partition(".")[0], *reversed(Path(path).parts[:-1])]
+    )
+    service = next(filter(None, map(names.match, parts)), None)
+    if service is None:
+        raise CommandError(
+            f"--log {said}: say whose it is, as in --log SERVICE={path}; the services are {names}",
+            exit_code=2,
+        )
+    return service

@@ -1,0 +1,223 @@
+"""Shared options and error handling for the commands that run one component of the swarm.
+
+Read-only commands import this module too, also on platforms where no component can be loaded.
+"""
+
+import argparse
+import asyncio
+import os
+import re
+from collections.abc import Awaitable, Callable, Coroutine
+from pathlib import Path
+
+from engine.cli import CommandError
+from engine.consensus.cluster.bootstrap import swarm_of
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.signing import KeyFileError
+from engine.stream import local_instances as runs
+
+__all__ = [
+    "BUS",
+    "add_place",
+    "add_private_dir",
+    "add_run_dir",
+    "add_which_run",
+    "address",
+    "bus_servers",
+    "paths_of",
+    "private_of",
+    "run_named",
+    "run_part",
+    "swarm_size",
+]
+
+BUS = "IC_BUS"
+"""The environment variable that lists external bus servers, like ``--bus``."""
+_SERVER = re.compile(r"nats://[A-Za-z0-9.-]{1,253}:[0-9]{1,5}")
+
+Runner = Callable[[Coroutine[None, None, None]], None]
+
+
+def add_run_dir(parser: argparse.ArgumentParser) -> None:
+    """Add a required ``--run-dir`` option."""
+    parser.add_argument(
+        "--run-dir", type=Path, required=True, metavar="DIR", help="folder of the run it belongs to"
+    )
+
+
+def add_which_run(parser: argparse.ArgumentParser) -> None:
+    """Add an optional ``--run-dir`` option, for a command that uses ``run_named``."""
+    parser.add_argument(
+        "--run-dir", type=Path, metavar="DIR", help="which run (default: the newest live one)"
+    )
+
+
+def add_private_dir(parser: argparse.ArgumentParser, whose: str) -> None:
+    """Add the ``--private-dir`` option."""
+    parser.add_argument(
+        "--private-dir",
+        type=Path,
+        metavar="DIR",
+        help=f"where the run's folder is shared with other machines: what {whose} alone may open",
+    )
+
+
+def add_place(parser: argparse.ArgumentParser) -> None:
+    """Add the options for a process whose data directory is shared with other machines."""
+    add_private_dir(parser, "this process")
+    parser.add_argument(
+        "--bus",
+        type=bus_servers,
+        default=os.environ.get(BUS, ""),
+        metavar="URL,...",
+        help=f"servers of a bus that others run (default: ${BUS}; without it, the engine's own)",
+    )
+
+
+def bus_servers(text: str) -> tuple[str, ...]:
+    """Parse a comma-separated list of bus server URLs, which may be empty.
+
+    Raises:
+        ArgumentTypeError: A URL is invalid. Passwords are not allowed, because URLs end up in logs.
+    """
+    servers = tuple(server.strip() for server in text.split(",") if server.strip())
+    for server in servers:
+        if not _SERVER.fullmatch(server):
+            raise argparse.ArgumentTypeError(
+                f"{server.rpartition('@')[2]!r} is no server of a bus; it looks like nats://host:4222"
+            )
+    return servers
+
+
+def address(text: str) -> tuple[str, int]:
+    """Parse ``HOST:PORT``.
+
+    Raises:
+        ArgumentTypeError: ``text`` is not a valid address.
+    """
+    host, _, port = text.rpartition(":")
+    if not host or not port.isdigit() or int(port) >= 1 << 16:
+        raise argparse.ArgumentTypeError(f"{text!r} is no address; it looks like 127.0.0.1:8080")
+    return host.strip("[]"), int(port)
+
+
+def swarm_size(text: str) -> int:
+    """Parse a number of agents.
+
+    Raises:
+        ArgumentTypeError: The number is not a supported swarm size.
+    """
+    try:
+        return len(swarm_of(int(text)))
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
+def paths_of(args: argparse.Namespace) -> RunPaths:
+    """Return the data directory paths for the parsed arguments.
+
+    Raises:
+        CommandError: The directory does not exist.
+    """
+    root: Path = args.run_dir
+    if not root.is_dir():
+        raise CommandError(f"{root}: no such folder; `main.py up` makes one", exit_code=2)
+    return RunPaths(root, private_of(args))
+
+
+def private_of(args: argparse.Namespace) -> Path | None:
+    """Return the private directory of a process that uses an external bus, or None otherwise.
+
+    Raises:
+        CommandError: Only one of ``--bus`` and ``--private-dir`` was given.
+    """
+    private: Path | None = args.private_dir
+    if bool(args.bus) != (private is not None):
+        raise CommandError(
+            f"--bus (or ${BUS}) and --private-dir belong together: name both, or none", exit_code=2
+        )
+    if private is not None and not private.is_dir():
+        raise CommandError(f"{private}: no such folder; make it, mode 0700", exit_code=2)
+    return private
+
+
+def run_named(run_dir: Path | None) -> RunPaths:
+    """Return the paths for ``run_dir``, or for the newest running instance if it is None.
+
+    Raises:
+        CommandError: No instance is running.
+    """
+    if run_dir is not None:
+        return RunPaths(run_dir.resolve())
+    live = runs.live_runs()
+    if not live:
+        raise CommandError(f"no live run found; name one with --run-dir, or start {runs.HOW}")
+    return live[0].paths
+
+
+def run_part(
+    part: Coroutine[None, None, None],
+    run: Runner = asyncio.run,
+    outlast: Callable[[], Awaitable[None]] | None = None,
+) -> int:
+    """Run a component until its parent closes standard input, or it is asked to stop.
+
+    Args:
+        part: The component's main coroutine.
+        run: The function that creates the event loop and runs the coroutine.
+        outlast: If given, the component outlives its parent until this coroutine returns.
+
+    Raises:
+        CommandError: A file in the data directory is invalid. The message names it and the fix.
+    """
+    from engine.consensus.ledger.sqlite import LedgerDamaged
+    from engine.consensus.vote_log import VotesDamaged
+
+    # These errors are about damaged files, so one line is more useful than a traceback.
+    plain = (Malformed, KeyFileError, LedgerDamaged, VotesDamaged)
+    try:
+        run(_until_asked_to_stop(part, outlast))
+    except plain as error:
+        raise CommandError(str(error)) from None
+    except BaseExceptionGroup as group:
+        known, unknown = group.split(plain)
+        if known is None or unknown is not None:
+            raise
+        raise CommandError(str(_first(known))) from None
+    return 0
+
+
+async def _until_asked_to_stop(
+    part: Coroutine[None, None, None], outlast: Callable[[], Awaitable[None]] | None
+) -> None:
+    """Run ``part`` and cancel it when the process is asked to stop. Return after it has cleaned up."""
+    from engine.core.process.parent_watch import lifeline_stdin
+
+    orphaned = asyncio.Event() if outlast is not None else None
+    stop = lifeline_stdin(orphaned)
+
+    async def go_on_alone() -> None:
+        if orphaned is not None and outlast is not None:
+            await orphaned.wait()
+            await outlast()
+            stop.set()
+
+    alone = asyncio.ensure_future(go_on_alone())
+    work = asyncio.ensure_future(part)
+    asked = asyncio.ensure_future(stop.wait())
+    await asyncio.wait({work, asked}, return_when=asyncio.FIRST_COMPLETED)
+    asked.cancel()
+    alone.cancel()
+    work.cancel()
+    try:
+        await work
+    except asyncio.CancelledError:
+        if not stop.is_set():
+            raise
+
+
+def _first(group: BaseExceptionGroup[Exception]) -> Exception:
+    """Return the first exception in ``group``, unwrapping nested groups."""
+    error = group.exceptions[0]
+    return _first(error) if isinstance(error, BaseExceptionGroup) else error

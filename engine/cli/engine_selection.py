@@ -1,0 +1,119 @@
+"""Selects a command's engine: a local instance, or a remote engine that accepts the user's key."""
+
+import argparse
+import asyncio
+import secrets
+import shutil
+import sys
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from engine.cli import CommandError
+from engine.consensus.cluster.operator_requests import ReadingWanted, signed_wish
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.stream.link import NotFound
+from engine.stream.remote import Afar, afar_named
+from engine.stream.remote_queries import objection_to, readings_in
+from engine.stream.wire import READING, Command
+
+__all__ = ["add_connect", "add_which_engine", "engine_named", "printed_there", "read_there"]
+
+READ_WITHIN_S = 110.0
+"""Timeout for a remote read-only command. It is slightly longer than the engine's own limit."""
+
+
+def add_which_engine(parser: argparse.ArgumentParser) -> None:
+    """Add ``--run-dir`` and ``--connect``, for a command that also works remotely."""
+    which = parser.add_mutually_exclusive_group()
+    which.add_argument(
+        "--run-dir",
+        type=Path,
+        metavar="DIR",
+        help="which run of this machine (default: the newest live one)",
+    )
+    add_connect(which)
+
+
+def add_connect(parser: argparse._ActionsContainer) -> None:
+    """Add the ``--connect`` option."""
+    parser.add_argument(
+        "--connect",
+        default="",
+        metavar="ENGINE",
+        help="an engine elsewhere that has accepted your key, by its name or address (without a live run "
+        "here: the newest that did)",
+    )
+
+
+def read_there(args: argparse.Namespace) -> int | None:
+    """Run a read-only command on a remote engine and return the exit code, or None if it is local.
+
+    Raises:
+        CommandError: The engine does not respond, or the command cannot run remotely.
+    """
+    is_here = args.run_dir is not None or getattr(args, "ledger", None) is not None
+    afar = _afar(args.connect, is_here=is_here)
+    if afar is None:
+        return None
+    if not args.connect:
+        print(f"no run is alive here: this is what {afar.known.url} says", file=sys.stderr)
+    columns = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
+    sys.stdout.write(printed_there(afar, readings_in(args.arguments), columns))
+    return 0
+
+
+def printed_there(afar: Afar, words: Sequence[str], columns: int = 0) -> str:
+    """Run the command ``words`` on the remote engine's host and return its output.
+
+    Raises:
+        CommandError: The engine does not respond, or the command cannot run remotely.
+    """
+    if why := objection_to(words):
+        raise CommandError(why, exit_code=2)
+    person, cluster = afar.known.person, afar.known.cluster
+    east = datetime.now().astimezone().utcoffset() or timedelta()
+    minutes = round(east.total_seconds() / 60)
+    wish = ReadingWanted(cluster, person, SystemClock().unix_ms(), tuple(words), minutes, columns)
+    command = Command(secrets.token_hex(8), signed_wish(wish, afar.signer), about=READING)
+    try:
+        reply = asyncio.run(afar.say(lambda: command, READ_WITHIN_S))
+    except NotFound as error:
+        raise CommandError(str(error)) from None
+    if not reply.accepted:
+        raise CommandError(reply.reason)
+    return reply.reason
+
+
+def engine_named(args: argparse.Namespace) -> RunPaths | Afar:
+    """Return the local instance or the remote engine that the arguments select.
+
+    Raises:
+        CommandError: There is no such engine, or the key for it cannot be used.
+    """
+    afar = _afar(args.connect, is_here=args.run_dir is not None)
+    if afar is not None:
+        return afar
+    from engine.cli.component import run_named  # Importable only where an engine can run.
+
+    try:
+        return run_named(args.run_dir)
+    except CommandError as error:
+        raise CommandError(
+            f"{error}; to command one elsewhere, be invited on its machine: main.py operator invite NAME"
+        ) from None
+
+
+def _afar(connect: str, *, is_here: bool) -> Afar | None:
+    try:
+        afar = afar_named(connect, is_here=is_here)
+    except NotFound as error:
+        raise CommandError(str(error), exit_code=2) from None
+    if afar is None and connect:
+        raise CommandError(
+            f"{connect}: no engine there has accepted a key of yours; have yourself invited there: "
+            "main.py operator invite NAME",
+            exit_code=2,
+        )
+    return afar

@@ -1,0 +1,177 @@
+"""Installs and uninstalls the engine with Docker Compose or Kubernetes."""
+
+import asyncio
+import shlex
+import subprocess
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from engine.cli import CommandError
+from engine.cli.own_container import HOW, Seat, seat_here
+from engine.cli.prompts import Questions
+from engine.config.discovery.capabilities import binding_of
+from engine.config.discovery.container_files import (
+    PROJECT,
+    Cluster,
+    claim_text,
+    compose_text,
+    manifest_text,
+)
+from engine.core.io.files import replace_file
+from engine.core.io.toml_files import toml_text
+from engine.remediation.orchestrators.discovered import Found
+from engine.remediation.orchestrators.discovery_options import Context
+from engine.remediation.orchestrators.docker.find import docker_address, docker_host
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.server.agent_replacement import MAIN
+
+__all__ = ["by_compose", "check_image", "in_cluster", "place_of", "remove"]
+
+UNIX = "unix://"
+WITHIN_S = 1_800
+"""Time limit for one tool call. It allows for building an image or pulling it over a slow link."""
+
+
+def by_compose(config: Path, questions: Questions) -> int:
+    """Install the engine for ``config`` with Docker Compose, next to the containers that it monitors.
+
+    Raises:
+        CommandError: Docker fails, or runs on another machine.
+    """
+    file = config.with_suffix(".compose.yaml")
+    far = asyncio.run(docker_host())
+    if far:
+        raise CommandError(f"Docker is on {far}: give this command there, beside its containers")
+    seat = place_of(config)
+    docker = asyncio.run(docker_address())
+    if docker.startswith(UNIX):
+        docker = UNIX + seat.outside(docker.removeprefix(UNIX))
+    place = seat.outside(config.absolute())
+    text = compose_text(str(MAIN.parent), place, config.stem, docker, seat.image)
+    build = () if seat.image else ("--build",)
+    what = "Write it, build its image," if build else "Write it,"
+    if not _agreed(file, text, f"{what} and start it now and at every boot?", questions):
+        return 0
+    replace_file(file, text)
+    _run("docker", "compose", "--file", str(file), "up", "--detach", *build)
+    there = shlex.quote(seat.outside(file.absolute()))
+    look = f"docker compose --file {there} exec {PROJECT} {PROJECT} console"
+    print(f"it watches. Look: {look}; end it: main.py disconnect {config}")
+    return 0
+
+
+def place_of(config: Path) -> Seat:
+    """Return the mapping from this process's paths to host paths, after checking it covers ``config``.
+
+    Raises:
+        CommandError: ``config`` exists only inside this container and would be lost with it.
+    """
+    seat = asyncio.run(seat_here())
+    if not seat.outside(config.absolute()):
+        raise CommandError(f"{config} is in this container alone; start it with {HOW}", exit_code=2)
+    return seat
+
+
+def check_image(image: str) -> None:
+    """Require an image name.
+
+    Raises:
+        CommandError: ``image`` is empty. The message explains how to build one.
+    """
+    if not image:
+        raise CommandError(
+            "name an image that the cluster can fetch with --image; build it so: "
+            f"cd {MAIN.parent} && docker build --tag REGISTRY/{PROJECT} . "
+            f"&& docker push REGISTRY/{PROJECT}",
+            exit_code=2,
+        )
+
+
+def in_cluster(
+    config: Path, services: Sequence[Found], context: Context, image: str, questions: Questions
+) -> int:
+    """Install the engine for ``config`` in the Kubernetes cluster that it monitors.
+
+    Raises:
+        CommandError: ``kubectl`` fails.
+    """
+    bindings = (binding_of(it.resource) for it in services if it.resource)
+    workloads = tuple(it for it in bindings if isinstance(it, Kubernetes))
+    home = _home(workloads, context)
+    cluster = Cluster(context.name, home, (), image, workloads)
+    file = config.with_suffix(".kubernetes.yaml")
+    text = manifest_text(cluster, toml_text(config), config.stem)
+    claim = claim_text(home)
+    if not _agreed(
+        file,
+        f"{claim}---\n{text}",
+        f"Write it, and apply it to {context.account}, namespace {home}?",
+        questions,
+    ):
+        return 0
+    # The file's first line records the context and namespace, for uninstalling.
+    kubectl = ("kubectl", "--context", context.name, "--namespace", home)
+    replace_file(file, f"# {shlex.join(kubectl)}\n{text}")
+    _run(*kubectl, "apply", "--filename", "-", given=claim)
+    _run(*_anywhere(kubectl), "apply", "--filename", str(file))
+    look = shlex.join((*kubectl, "exec", "-it", f"deployment/{PROJECT}", "--"))
+    print(f"it watches. Look: {look} {PROJECT} console; end it: main.py disconnect {config}")
+    return 0
+
+
+def _home(workloads: Sequence[Kubernetes], context: Context) -> str:
+    """Return the context's namespace if a workload runs there, or else the one with most workloads."""
+    places = [it.namespace for it in workloads]
+    if context.namespace in places or not places:
+        return context.namespace
+    return max(places, key=places.count)
+
+
+def _anywhere(kubectl: Sequence[str]) -> Sequence[str]:
+    """Remove ``--namespace`` from the command, since kubectl would reject objects in other namespaces."""
+    return kubectl[: kubectl.index("--namespace")] if "--namespace" in kubectl else kubectl
+
+
+def _agreed(file: Path, text: str, question: str, questions: Questions) -> bool:
+    print(f"\n{file}:\n\n{text}", flush=True)
+    agreed = questions.agreed(question, default=True)
+    if not agreed:
+        print("nothing was installed")
+    return agreed
+
+
+def remove(config: Path) -> Iterator[bool]:
+    """Uninstall the engine for ``config``. Yield whether it was installed, for Compose and Kubernetes.
+
+    Raises:
+        CommandError: Docker or ``kubectl`` fails.
+    """
+    compose, manifest = config.with_suffix(".compose.yaml"), config.with_suffix(".kubernetes.yaml")
+    yield compose.exists()
+    if compose.exists():
+        _run("docker", "compose", "--file", str(compose), "down")
+        compose.unlink()
+        print(f"stopped and removed {compose}")
+        print(
+            f"left, with its ledger and keys: the volume; remove it: docker volume rm {PROJECT}_state"
+        )
+    yield manifest.exists()
+    if manifest.exists():
+        kubectl = shlex.split(manifest.read_text().partition("\n")[0].removeprefix("#"))
+        if kubectl[:1] != ["kubectl"]:
+            raise CommandError(f"{manifest}: its first line does not name the cluster any more")
+        _run(*_anywhere(kubectl), "delete", "--ignore-not-found", "--filename", str(manifest))
+        manifest.unlink()
+        claim = shlex.join((*kubectl, "delete", "persistentvolumeclaim", PROJECT))
+        print(f"stopped and removed {manifest}")
+        print(f"left, with its ledger and keys: the volume; remove it: {claim}")
+
+
+def _run(*argv: str, given: str | None = None) -> None:
+    """Run a command and let its output go to the user's terminal."""
+    try:
+        done = subprocess.run(argv, input=given, text=True, timeout=WITHIN_S, check=False)
+    except (OSError, subprocess.SubprocessError) as error:
+        raise CommandError(f"{argv[0]}: {error}") from None
+    if done.returncode:
+        raise CommandError(f"{shlex.join(argv)} ended with code {done.returncode}")

@@ -1,0 +1,253 @@
+"""Installs and uninstalls the engine or a node as a systemd service."""
+
+import grp
+import os
+import pwd
+import re
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from engine.cli import CommandError
+from engine.cli.apply_settings import order_fleet
+from engine.cli.instance_config import run_folder
+from engine.cli.launch import starting_line
+from engine.cli.program import PACKAGE
+from engine.cli.prompts import Questions
+from engine.cli.unit_files import (
+    GROUPS,
+    USER,
+    actuator_text,
+    engine_text,
+    seen_of,
+    unit_text,
+)
+from engine.cli.unit_paths import SYSTEM, folder_of_user, unit_of
+from engine.config.loader import read_settings
+from engine.core.io.files import replace_file
+from engine.core.paths import RunPaths
+from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
+from engine.server.agent_replacement import MAIN
+from engine.server.data_dir.ownership import take_back
+from engine.stream import local_instances as runs
+
+__all__ = ["BOOTED", "keep", "keep_place", "remove", "remove_place", "unit_text"]
+
+BOOTED = Path("/run/systemd/system")
+"""This directory exists if the machine was booted with systemd. See sd_booted(3)."""
+PLACES = ("XDG_STATE_HOME", "KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT")
+"""Environment variables that are copied into the unit, since a service does not inherit them."""
+SEARCH = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
+TOOLS = ("kubectl", "docker", "systemctl")
+WITHIN_S = 60
+ACTUATOR = "-actuator.service"
+
+
+class Unit(NamedTuple):
+    """The path and the text of a unit file."""
+
+    file: Path
+    text: str
+
+
+def keep(config: Path, questions: Questions) -> int:
+    """Install and start the engine's units. They are shown before they are written.
+
+    Raises:
+        CommandError: ``systemctl`` fails, or the engine does not start.
+    """
+    is_root = os.geteuid() == 0
+    paths = RunPaths(run_folder(config))
+    units = _of_machine(config, paths) if is_root else [_of_user(config)]
+    for unit in units:
+        print(f"\n{unit.file}:\n\n{unit.text}", flush=True)
+    new_user = is_root and not _has_user()
+    more = f"the system user {USER}, who may change nothing, and " if new_user else ""
+    if not questions.agreed(f"Make {more}this, and start it now and at every boot?", default=True):
+        print("nothing was installed")
+        return 0
+    mode = () if is_root else ("--user",)
+    main = units[0].file
+    if main.exists():
+        _systemctl(*mode, "stop", main.name)
+    if any(Path(run.root) == paths.root.resolve() for run in runs.live_runs()):
+        raise CommandError("an engine watches already, in another terminal: end it there first")
+    if new_user:
+        _run("useradd", "--system", "--no-create-home", "--shell=/usr/sbin/nologin", USER)
+    if is_root:
+        paths.make()  # A directory must exist before it can be bind-mounted into the unit.
+    paths.stream_address.unlink(missing_ok=True)
+    for unit in units:
+        unit.file.parent.mkdir(parents=True, exist_ok=True)
+        replace_file(unit.file, unit.text, mode=0o644)
+    _systemctl(*mode, "daemon-reload")
+    _systemctl(*mode, "enable", "--quiet", main.name)
+    _systemctl(*mode, "start", main.name)
+    print(starting_line(config), flush=True)
+    deadline = time.monotonic() + WITHIN_S
+    while not paths.stream_address.exists():
+        if time.monotonic() > deadline:
+            journal = " ".join(["journalctl", *mode, "--unit", main.name])
+            raise CommandError(f"it is installed and did not come up; see: {journal}")
+        time.sleep(0.1)
+    order_fleet(config, paths)
+    user = pwd.getpwuid(os.geteuid()).pw_name
+    if not is_root and not _outlives_logout(user):
+        print(f"it ends when you log out, until you run: sudo loginctl enable-linger {user}")
+    print(
+        f"it watches, now and after every boot. Look: main.py console; end it: main.py disconnect {config}"
+    )
+    return 0
+
+
+def keep_place(folder: Path, questions: Questions) -> int:
+    """Install and start the unit for the node in ``folder``. It is shown before it is written.
+
+    Raises:
+        CommandError: The machine does not use systemd, or ``systemctl`` fails.
+    """
+    if not BOOTED.is_dir():
+        raise CommandError(
+            "no systemd runs this machine: have what does run 'main.py join' at every start"
+        )
+    is_root = os.geteuid() == 0
+    unit = place_unit(folder, SYSTEM if is_root else folder_of_user())
+    argv = (sys.executable, str(MAIN), "join")
+    text = unit_text(argv, "root" if is_root else "", dict(_places()))
+    print(f"\n{unit}:\n\n{text}", flush=True)
+    if not questions.agreed("Make this, and start it now and at every boot?", default=True):
+        print("nothing was installed")
+        return 0
+    mode = () if is_root else ("--user",)
+    unit.parent.mkdir(parents=True, exist_ok=True)
+    replace_file(unit, text, mode=0o644)
+    _systemctl(*mode, "daemon-reload")
+    _systemctl(*mode, "enable", "--quiet", unit.name)
+    _systemctl(*mode, "restart", unit.name)
+    print("it watches, now and after every boot; end it: main.py leave")
+    return 0
+
+
+def remove_place(folder: Path) -> bool:
+    """Stop and remove the unit of the node in ``folder``. Return whether there was one.
+
+    Raises:
+        CommandError: ``systemctl`` fails.
+    """
+    units = [(place_unit(folder, SYSTEM), ()), (place_unit(folder, folder_of_user()), ("--user",))]
+    there = [(unit, mode) for unit, mode in units if unit.exists()]
+    for unit, mode in there:
+        _systemctl(*mode, "disable", "--quiet", "--now", unit.name)
+        unit.unlink()
+        _systemctl(*mode, "daemon-reload")
+        print(f"stopped and removed {unit}")
+    return bool(there)
+
+
+def place_unit(folder: Path, units: Path) -> Path:
+    """Return the path, in the directory ``units``, of the unit for the node in ``folder``."""
+    return units / f"{PACKAGE}-place-{folder.name}.service"
+
+
+def _of_user(config: Path) -> Unit:
+    argv = (sys.executable, str(MAIN), "engine", "--config", str(config.absolute()))
+    return Unit(unit_of(config, folder_of_user()), unit_text(argv, "", dict(_places())))
+
+
+def _of_machine(config: Path, paths: RunPaths) -> list[Unit]:
+    """Return two system units: the unprivileged engine, and the actuator, which runs as root."""
+    ours, run = (sys.executable, str(MAIN)), ("--run-dir", str(paths.root))
+    engine = unit_of(config, SYSTEM)
+    actuator = engine.with_name(f"{engine.stem}{ACTUATOR}")
+    settings, _, _ = read_settings(config)
+    # Rotation replaces log files, so the engine needs access to their directories.
+    logs = [Path(log.path).parent for log in settings.log if log.path]
+    needed = [Path(sys.prefix), Path(sys.base_prefix), MAIN.parent, *logs]
+    groups = [it.gr_name for it in grp.getgrall() if it.gr_name in GROUPS]
+    prepare = (*ours, "engine", "--config", str(config.absolute()), *run, "--hand-to", USER)
+    # Register the instance in the state directory where commands look for it.
+    places = dict(_places()) | {"XDG_STATE_HOME": str(paths.root.parent.parent)}
+    # Only the actuator gets the variables that point to credentials for fixes.
+    for_eyes = {"PATH": places["PATH"], "XDG_STATE_HOME": str(paths.engine)}
+    watching = (*ours, "engine", *run, "--elsewhere", "actuator")
+    seen = seen_of(needed, [paths.root])
+    mending = (*ours, "actuator", *run, "--register")
+    return [
+        Unit(engine, engine_text(watching, actuator.name, groups, seen, for_eyes)),
+        Unit(actuator, actuator_text(prepare, mending, engine.name, places)),
+    ]
+
+
+def _has_user() -> bool:
+    try:
+        pwd.getpwnam(USER)
+    except KeyError:
+        return False
+    return True
+
+
+def _places() -> Iterator[tuple[str, str]]:
+    others = (it.tool for one in ORCHESTRATORS for it in binding_types(one) if it.tool)
+    found = (shutil.which(tool) for tool in (*TOOLS, *others))
+    folders = [str(Path(it).parent) for it in found if it is not None]
+    yield "PATH", ":".join(dict.fromkeys([*SEARCH, *folders]))
+    for name in PLACES:
+        value = os.environ.get(name, "")
+        # Do not write a URL that contains a password to the unit file.
+        if value and not re.search(r"//[^/@]*:[^/@]*@", value):
+            yield name, value
+
+
+def _outlives_logout(user: str) -> bool:
+    argv = ["loginctl", "enable-linger"]
+    try:
+        subprocess.run(argv, capture_output=True, timeout=WITHIN_S, check=True)
+    except (OSError, subprocess.SubprocessError):
+        return Path("/var/lib/systemd/linger", user).exists()
+    return True
+
+
+def _systemctl(*words: str) -> None:
+    _run("systemctl", "--no-ask-password", *words)
+
+
+def _run(*argv: str) -> None:
+    try:
+        done = subprocess.run(argv, capture_output=True, text=True, timeout=WITHIN_S, check=False)
+    except (OSError, subprocess.SubprocessError) as error:
+        raise CommandError(f"{' '.join(argv)}: {error}") from None
+    if done.returncode:
+        why = done.stderr.strip().splitlines()
+        raise CommandError(f"{' '.join(argv)}: {why[0] if why else f'code {done.returncode}'}")
+
+
+def remove(config: Path) -> bool:
+    """Stop and remove the engine's units. Return whether there were any.
+
+    Raises:
+        CommandError: ``systemctl`` fails.
+    """
+    units = [(unit_of(config, SYSTEM), ()), (unit_of(config, folder_of_user()), ("--user",))]
+    there = [(unit, mode) for unit, mode in units if unit.exists()]
+    for unit, mode in there:
+        if not os.access(unit.parent, os.W_OK):
+            raise CommandError(f"{unit} belongs to root; run: sudo main.py disconnect {config}")
+        actuator = unit.with_name(f"{unit.stem}{ACTUATOR}")
+        files = [it for it in (unit, actuator) if it.exists()]
+        # Name both: the actuator stops with the engine, but systemctl waits only for named units.
+        _systemctl(*mode, "stop", *(it.name for it in files))
+        _systemctl(*mode, "disable", "--quiet", unit.name)
+        for file in files:
+            file.unlink()
+            print(f"stopped and removed {file}")
+        _systemctl(*mode, "daemon-reload")
+        if not mode:
+            take_back(RunPaths(run_folder(config)))
+    if there and os.geteuid() == 0 and _has_user() and not [*SYSTEM.glob(f"{PACKAGE}*{ACTUATOR}")]:
+        _run("userdel", USER)
+        print(f"removed the user {USER}")
+    return bool(there)

@@ -1,0 +1,100 @@
+"""Finds the data directory for a settings file, and the settings that are not yet in effect there."""
+
+from collections.abc import Container, Iterator
+from pathlib import Path
+
+import msgspec
+import platformdirs
+
+from engine.config.loader import read_settings, with_bindings
+from engine.consensus.cluster import genesis
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_changes import differences, with_places
+from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
+from engine.consensus.cluster.policy import Rules, changes_in_words, read_rules
+from engine.consensus.ledger.sqlite import LedgerDamaged, open_ledger
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+
+__all__ = ["LawNow", "Waiting", "law_in", "run_folder", "waiting"]
+
+
+def run_folder(config: Path) -> Path:
+    """Return the default data directory for ``config``. It is the same at every start."""
+    return platformdirs.user_state_path("incident-commander") / config.stem
+
+
+class Waiting(msgspec.Struct, frozen=True):
+    """Changes in a settings file that take effect only when an operator applies them."""
+
+    fleet: tuple[str, ...] = ()
+    policy: str = ""
+
+    def lines(self, config: Path) -> Iterator[str]:
+        """Yield a message for each kind of pending change, with the command that applies it."""
+        if self.fleet:
+            yield f"not in force yet: {'; '.join(self.fleet)}; order it: main.py fleet set {config}"
+        if self.policy:
+            yield f"not in force yet: {self.policy}; order it: main.py policy set {config}"
+
+
+def waiting(paths: RunPaths, config: Path) -> Waiting:
+    """Return the changes in ``config`` that are not in effect at ``paths``. A new instance has none.
+
+    Raises:
+        Malformed: The file is invalid.
+    """
+    settings, wanted, rules = read_settings(config)
+    now = law_in(paths)
+    if now is None:
+        return Waiting()
+    pinned = {it.name for it in now.fleet.service if it.bound}
+    wanted = with_places(with_bindings(wanted, settings), now.fleet)
+    changes = differences(_watched(now.fleet, pinned), _watched(wanted, pinned))
+    return Waiting(tuple(changes), ", ".join(changes_in_words(now.rules, rules.ordered)))
+
+
+class LawNow(msgspec.Struct, frozen=True):
+    """The fleet and policy that are in effect in an instance, according to its ledger."""
+
+    fleet: Manifest
+    rules: Rules
+    ordered: bool
+    """Whether the policy has been changed since bootstrap."""
+
+
+def law_in(paths: RunPaths) -> LawNow | None:
+    """Return the instance's effective fleet and policy, or None if it is new or damaged."""
+    if not paths.genesis.exists():
+        return None
+    try:
+        fleet, policy = read_manifest(paths.manifest), read_rules(paths.policy)
+        constitution = genesis.read(paths.genesis)
+        if paths.engine_ledger.exists():
+            store = open_ledger(paths.engine_ledger)
+            try:
+                constitution = store.epochs.constitution
+            finally:
+                store.close()
+    except (LedgerDamaged, Malformed):
+        # The engine reports the damage when it starts.
+        return None
+    changed = amendments_of(constitution)
+    return LawNow(changed.fleet or fleet, changed.rules or policy, changed.rules is not None)
+
+
+def _watched(manifest: Manifest, pinned: Container[str]) -> Manifest:
+    """Return ``manifest`` without the fields that a comparison must ignore.
+
+    These are releases, trust modes and how each call was discovered. Resource bindings are kept
+    only for the services in ``pinned``.
+    """
+    services = tuple(
+        msgspec.structs.replace(
+            it, release="-", may={}, bound=it.bound if it.name in pinned else ""
+        )
+        for it in manifest.service
+    )
+    calls = sorted((it.caller, it.callee, it.protocol) for it in manifest.call)
+    known = tuple(type(it)(*call) for it, call in zip(manifest.call, calls, strict=True))
+    return msgspec.structs.replace(manifest, service=services, call=known)

@@ -1,0 +1,173 @@
+"""``main.py models``: reports LLM costs, compared with always using the fallback model."""
+
+import argparse
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from pathlib import Path
+
+import msgspec
+
+from engine.cli import CommandError
+from engine.cli.incident import newest_run
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import tables_in
+from engine.core.paths import RunPaths
+from engine.incidents.postmortem.escaping import plain
+from engine.llm.budget import Accounts, Line, accounts_of, begin_of
+from engine.llm.model import short_name
+from engine.llm.routing_estimate import REFUSED, Studies, strongest
+from engine.llm.routing_estimate import report as report_of
+from engine.stream.local_instances import live_runs
+
+__all__ = ["add_arguments", "run"]
+
+_TITLES = ("task", "written by", "asked", "shown", "helped", "dollars", "per help", "always strong")
+ENOUGH = 10
+"""Minimum number of rated answers before the share of helpful ones is reported."""
+UNKNOWN = "not known"
+DAY_MS = 86_400_000
+PUBLISHED = Path(__file__).resolve().parents[2] / "assets" / "model-results.toml"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--run-dir",
+        type=Path,
+        metavar="DIR",
+        help="which run, ended or not (default: the newest live one, else the newest)",
+    )
+    parser.add_argument(
+        "--days", type=int, default=30, metavar="N", help="of the last N days (default: 30)"
+    )
+    said = parser.add_mutually_exclusive_group()
+    said.add_argument(
+        "--helped", action="store_true", help="the last answer that a model wrote has helped you"
+    )
+    said.add_argument("--did-not-help", action="store_true", help="it has not")
+    parser.add_argument(
+        "--what-if",
+        type=Path,
+        nargs="?",
+        const=PUBLISHED,
+        metavar="FILE",
+        help="no run: what the router would have saved on tasks of which somebody published what each model "
+        "got right and cost (default: what comes along)",
+    )
+
+
+def run(args: argparse.Namespace) -> int:
+    """Print the usage report.
+
+    Raises:
+        CommandError: There is no instance, or the ``--what-if`` file is invalid.
+    """
+    if args.what_if is not None:
+        print("\n".join(what_if(read_studies(args.what_if))))
+        return 0
+    path, now_ms = accounts_of(_run_at(args.run_dir)), SystemClock().unix_ms()
+    if not path.exists():
+        print("no model was ever asked; [models] in the settings names one: docs/models.md")
+        return 0
+    with closing(Accounts(path)) as accounts:
+        if args.helped or args.did_not_help:
+            task = accounts.judge(helped=args.helped)
+            print(
+                f"noted for the last answer ({task})" if task else "no model's answer was shown yet"
+            )
+            return 0 if task else 1
+        for line in report(accounts, now_ms - max(1, args.days) * DAY_MS, now_ms):
+            print(line)
+    return 0
+
+
+def read_studies(path: Path) -> Studies:
+    """Read published model results from the TOML file ``path``.
+
+    Raises:
+        CommandError: The file cannot be read or has the wrong format.
+    """
+    try:
+        return msgspec.convert(tables_in(path), Studies)
+    except OSError as error:
+        raise CommandError(f"{path}: cannot read it: {error.strerror}") from None
+    except Malformed as error:
+        raise CommandError(f"{error}; take {PUBLISHED} for a model") from None
+    except msgspec.ValidationError as error:
+        raise CommandError(f"{path}: {error}; take {PUBLISHED} for a model") from None
+
+
+def what_if(studies: Studies) -> Iterator[str]:
+    """Yield the lines of a report that estimates the router's savings on published results."""
+    for it in studies.study:
+        strong = strongest(it.model)
+        alone = it.model[strong]
+        yield plain(f"{it.name}{it.as_of and f' ({it.as_of})'}")
+        yield plain(it.source)
+        yield plain(
+            f"always {strong}: {100 * alone.share:.0f} % right, {alone.each:.4f} dollars each"
+        )
+        yield "dollars saved, at how many of its right answers, by the share of wrong ones that the check catches:"
+        yield from map(plain, _table(list(report_of(it))))
+        yield ""
+    yield (
+        f"Reckoned, not measured: the check also refuses {100 * REFUSED:.0f} % of right answers, and a hard task is as "
+        "hard for one model as for the other. What yours saves stands in: main.py models"
+    )
+
+
+def _run_at(folder: Path | None) -> RunPaths:
+    if folder is not None:
+        return RunPaths(folder)
+    live = live_runs()
+    return live[0].paths if live else RunPaths(newest_run())
+
+
+def report(accounts: Accounts, since_ms: int, now_ms: int) -> Iterator[str]:
+    """Yield the lines of the usage report."""
+    day_ms, month_ms = begin_of(now_ms)
+    today, month = accounts.spent_usd(day_ms), accounts.spent_usd(month_ms)
+    yield f"spent today {today:.4f} dollars, this month {month:.4f} (by UTC)"
+    lines = accounts.lines(since_ms)
+    if not lines:
+        yield "nothing was asked in that time"
+        return
+    yield ""
+    yield from _table([_TITLES, *map(_row, lines)])
+    yield ""
+    cost, strong = sum(it.cost_usd for it in lines), sum(it.strong_usd for it in lines)
+    judged, helped = sum(it.judged for it in lines), sum(it.helped for it in lines)
+    if judged < ENOUGH:
+        yield (
+            f"whether they helped is {UNKNOWN}: readers have judged {judged}, and {ENOUGH} are enough. "
+            "After an answer: main.py models --helped, or --did-not-help"
+        )
+    else:
+        yield f"{helped} of {judged} answers helped, by their readers' word"
+        if strong and helped:
+            yield f"{100 * (1 - cost / strong):.0f} % saved beside asking the strong model always"
+    compared = accounts.comparison(since_ms)
+    if compared.asked:
+        yield (
+            f"compared: of {compared.asked} accepted answers that the strong model gave too, "
+            f"{compared.strong_accepted} of its own passed, and {compared.same_cause} name the same cause"
+        )
+    for why, often in accounts.refusals(since_ms):
+        yield f"not shown {often} times: {why}"
+
+
+def _row(it: Line) -> tuple[str, ...]:
+    helped = each = UNKNOWN
+    if it.judged >= ENOUGH:
+        helped = f"{it.helped} of {it.judged}"
+        # Assume that unrated answers helped as often as rated ones.
+        each = f"{it.cost_usd * it.judged / it.accepted / it.helped:.5f}" if it.helped else "-"
+    cost, strong = f"{it.cost_usd:.4f}", f"{it.strong_usd:.4f}"
+    names = ",".join(map(short_name, it.models.split(",")))
+    return it.task, names or "nobody", str(it.asked), str(it.accepted), helped, cost, each, strong
+
+
+def _table(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:
+    sizes = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for row in rows:
+        yield "  ".join(f"{it:<{size}}" for it, size in zip(row, sizes, strict=True)).rstrip()

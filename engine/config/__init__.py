@@ -1,0 +1,1 @@
+"""The settings file, its reloading, and the discovery that writes it."""

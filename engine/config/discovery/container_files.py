@@ -1,0 +1,208 @@
+"""Generation of Docker Compose files and Kubernetes manifests that run the engine. No I/O."""
+
+import hashlib
+import json
+import textwrap
+
+import msgspec
+
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.rights import role, role_for
+
+__all__ = ["DOCKERFILE", "PROJECT", "Cluster", "claim_text", "compose_text", "manifest_text"]
+
+PROJECT = "incident-commander"
+ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
+DOCKERFILE = "Dockerfile"
+_MADE_PRIVATE = 'mkdir -p "$0" && chmod -R go-rw "$0"'
+_STREAM = "127.0.0.1:8700"
+"""The engine's listen address, reachable only within its pod."""
+_ENGINE_ANSWERS = (
+    "import http.client as h; c = h.HTTPConnection('127.0.0.1', 8700, timeout=5); "
+    "c.request('GET', '/healthz'); exit(c.getresponse().status != 200)"
+)
+"""Probe that checks that UI clients still get updates. A hung engine returns 503 or nothing."""
+_ACTUATOR_ANSWERS = (
+    "import os, socket as s; os.chdir({run!r}); c = s.socket(s.AF_UNIX); c.settimeout(5); "
+    "c.connect('freeze.sock'); c.shutdown(s.SHUT_WR); exit(not c.recv(1))"
+)
+"""Probe that sends an empty request to the freeze socket. A live actuator replies with an error."""
+
+
+class Cluster(msgspec.Struct, frozen=True):
+    """Where the engine is installed in Kubernetes, and which workloads it may restart."""
+
+    context: str
+    namespace: str
+    deployments: tuple[str, ...]
+    image: str
+    workloads: tuple[Kubernetes, ...] = ()
+    """Workloads of any kind in any namespace. If empty, ``deployments`` in ``namespace`` is used."""
+
+
+def compose_text(
+    source: str,
+    config: str,
+    name: str,
+    docker: str = "unix:///var/run/docker.sock",
+    image: str = "",
+) -> str:
+    """Return a Compose file for an engine that reads ``config``, mounted as ``name``.toml.
+
+    ``source`` is the build directory, used unless ``image`` is given. ``docker`` is the address of
+    the local Docker daemon. The engine runs in a separate container from the actuator, as an
+    unprivileged user without the Docker socket.
+    """
+    build = f"  build: {{ context: {json.dumps(source)}, dockerfile: {DOCKERFILE} }}\n"
+    settings, run = json.dumps(f"/config/{name}.toml"), json.dumps(f"/state/{PROJECT}/{name}")
+    socket = docker.removeprefix("unix://")
+    reached = f"""\
+      # As good as root. A proxy that only lists and restarts: main.py connect --rights
+      - {{ type: bind, source: {json.dumps(socket)}, target: /var/run/docker.sock }}
+"""
+    if socket == docker:
+        reached = f"    environment: {{ DOCKER_HOST: {json.dumps(docker)} }}\n"
+    return f"""\
+name: {PROJECT}
+x-ours: &ours
+  image: {json.dumps(image or PROJECT)}
+{"" if image else build}\
+  network_mode: host       # it asks for health pages, and telemetry comes in here
+  volumes: [{{ type: volume, source: state, target: /state }}]
+services:
+  prepare:
+    <<: *ours
+    user: "0"
+    command: ["engine", "--config", {settings}, "--hand-to", "{PROJECT}"]
+    volumes:
+      - {{ type: volume, source: state, target: /state }}
+      - {{ type: bind, source: {json.dumps(config)}, target: {settings}, read_only: true }}
+  watch:
+    <<: *ours
+    depends_on: {{ prepare: {{ condition: service_completed_successfully }} }}
+    user: {PROJECT}
+    environment: {{ XDG_STATE_HOME: {json.dumps(f"/state/{PROJECT}/{name}/engine")} }}
+    command: ["engine", "--run-dir", {run}, "--elsewhere", "actuator"]
+    restart: unless-stopped
+  {PROJECT}:
+    <<: *ours
+    depends_on: {{ prepare: {{ condition: service_completed_successfully }} }}
+    user: "0"
+    command: ["actuator", "--run-dir", {run}, "--register"]
+    restart: unless-stopped
+    volumes:
+      - {{ type: volume, source: state, target: /state }}
+{reached}volumes:
+  state: {{}}
+"""
+
+
+def manifest_text(cluster: Cluster, settings: str, name: str) -> str:
+    """Return a Kubernetes manifest for an engine that reads ``settings``, stored as ``name``.toml.
+
+    Inside the cluster there are no contexts: ``kubectl`` uses the pod's service account, whose
+    token only the actuator container can read. The Helm chart in ``charts/`` has the same objects.
+    """
+    there = settings.replace(f"context = {json.dumps(cluster.context)}", 'context = ""')
+    head = f"metadata: {{ name: {PROJECT}, namespace: {json.dumps(cluster.namespace)} }}"
+    image, run = json.dumps(cluster.image), f"/state/{PROJECT}/{name}"
+    there = "\n".join(line.rstrip() for line in there.splitlines())
+    digest = hashlib.sha256(f"{there}\n".encode()).hexdigest()
+    return f"""\
+{_roles(cluster)}---
+apiVersion: v1
+kind: ConfigMap
+{head}
+data:
+  {json.dumps(f"{name}.toml")}: |
+{textwrap.indent(there, "    ")}
+---
+apiVersion: apps/v1
+kind: Deployment
+{head}
+spec:
+  replicas: 1
+  strategy: {{ type: Recreate }}       # two engines would share one ledger
+  selector: {{ matchLabels: {{ app: {PROJECT} }} }}
+  template:
+    metadata:
+      labels: {{ app: {PROJECT} }}
+      annotations: {{ checksum/settings: {digest} }}       # another file counts from a new start on
+    spec:
+      serviceAccountName: {PROJECT}
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10000
+        runAsGroup: 10000
+        fsGroup: 10000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {{ type: RuntimeDefault }}
+      initContainers:
+        - name: folder                 # Kubernetes opens what lies in a volume to the group, and keys that others can read are refused
+          image: {image}
+          command: [sh, -c, {json.dumps(_MADE_PRIVATE)}, {json.dumps(run)}]
+          securityContext: &confined
+            {{ allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {{ drop: [ALL] }} }}
+          resources: &little {{ requests: {{ cpu: 50m, memory: 128Mi }}, limits: {{ memory: 512Mi }} }}
+          volumeMounts:
+            - {{ name: state, mountPath: /state }}
+      containers:
+        - name: {PROJECT}
+          image: {image}
+          args: [engine, --config, {json.dumps(f"/config/{name}.toml")}, --listen, "{_STREAM}", --elsewhere, actuator]
+          securityContext: *confined
+          resources: {{ requests: {{ cpu: 250m, memory: 512Mi }}, limits: {{ memory: 1536Mi }} }}
+{_probes(_ENGINE_ANSWERS)}
+          volumeMounts:
+            - {{ name: config, mountPath: /config }}
+            - {{ name: state, mountPath: /state }}
+            - {{ name: tmp, mountPath: /tmp }}
+        - name: actuator
+          image: {image}
+          args: [actuator, --run-dir, {json.dumps(run)}]
+          securityContext: *confined
+          resources: *little
+{_probes(_ACTUATOR_ANSWERS.format(run=run))}
+          volumeMounts:
+            - {{ name: state, mountPath: /state }}
+            - {{ name: tmp, mountPath: /tmp }}
+            - {{ name: token, mountPath: {ACCOUNT}, readOnly: true }}
+      volumes:
+        - {{ name: config, configMap: {{ name: {PROJECT} }} }}
+        - {{ name: state, persistentVolumeClaim: {{ claimName: {PROJECT} }} }}
+        - {{ name: tmp, emptyDir: {{}} }}
+        - name: token          # what Kubernetes gives to each container of a pod unless told otherwise
+          projected:
+            sources:
+              - serviceAccountToken: {{ path: token, expirationSeconds: 3607 }}
+              - configMap: {{ name: kube-root-ca.crt, items: [{{ key: ca.crt, path: ca.crt }}] }}
+              - downwardAPI: {{ items: [{{ path: namespace, fieldRef: {{ fieldPath: metadata.namespace }} }}] }}
+"""
+
+
+def _probes(program: str) -> str:
+    """Return probes that restart a container if ``program`` fails for two minutes (five at startup)."""
+    asked = json.dumps(["python", "-c", program])
+    return f"""\
+          startupProbe: {{ exec: {{ command: {asked} }}, timeoutSeconds: 10, periodSeconds: 5, failureThreshold: 60 }}
+          livenessProbe: {{ exec: {{ command: {asked} }}, timeoutSeconds: 10, periodSeconds: 20, failureThreshold: 6 }}"""
+
+
+def _roles(cluster: Cluster) -> str:
+    """Return one role per namespace, each bound to the engine's service account."""
+    if not cluster.workloads:
+        return role(cluster.namespace, cluster.deployments)
+    return role_for(cluster.workloads, cluster.namespace)
+
+
+def claim_text(namespace: str) -> str:
+    """Return the PersistentVolumeClaim for the data directory, which survives an uninstall."""
+    return f"""\
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {{ name: {PROJECT}, namespace: {json.dumps(namespace)} }}
+spec:
+  accessModes: [ReadWriteOnce]
+  resources: {{ requests: {{ storage: 2Gi }} }}
+"""

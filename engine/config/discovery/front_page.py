@@ -1,0 +1,233 @@
+"""Selection of the page of a local service to probe, and a check that it reaches the application."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterable, Sequence
+from http import HTTPStatus
+from itertools import compress
+from urllib.parse import urljoin, urlsplit
+
+import aiohttp
+
+from engine.config.discovery.probe_target import Front
+from engine.config.discovery.site_requests import (
+    Visit,
+    candidate_names,
+    certificate_names,
+    fetch,
+    has_certificate_for,
+    is_local,
+    trust_for,
+    visit,
+)
+from engine.remediation.orchestrators.discovered import Found
+from engine.remediation.orchestrators.health_checks import (
+    Answer,
+    is_passed_on,
+    is_proxy,
+    is_same_page,
+)
+from engine.telemetry.adapters.health_tls import SYSTEM
+from engine.telemetry.redirects import Target, port_of, shown_url
+
+MAX_PORTS = 8
+HTTPS_PORT = 443
+SET_URL = (
+    "In [promise], set url to a page that visitors get from the application. Add host if url has an IP address, "
+    "and ca_file for a private certificate authority. Check the result with main.py doctor --config FILE."
+)
+
+
+async def front_page(session: aiohttp.ClientSession, service: Found) -> Front | None:
+    """Return the best page that ``service`` has at ``/`` on any of its ports, or None."""
+    best: Visit | None = None
+    async for found in _visits(session, service):
+        if best is None or _rank(found, service) < _rank(best, service):
+            best = found
+        if not any(_rank(best, service)):
+            break
+    return await _as_front(session, best, service) if best is not None else None
+
+
+async def page_through(
+    session: aiohttp.ClientSession, proxy: Found, backends: Sequence[Found]
+) -> Front | None:
+    """Return a page of ``proxy`` that one of its ``backends`` serves, under any name and on any port."""
+    async for found in _visits(session, proxy):
+        if found.is_good:
+            theirs = await _backend_pages(session, backends, found.target.name)
+            if any(_is_passed_on(found.answer, it, proxy) for it in theirs):
+                return await _as_front(session, found, proxy)
+    return None
+
+
+def _rank(found: Visit, service: Found) -> tuple[bool, bool, bool]:
+    # Caddy answers an unknown host name with an empty page.
+    is_own = (found.answer.is_file or not found.answer.body) and is_proxy(service.program)
+    is_server_error = found.answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+    return not found.is_good, not (found.is_good or is_server_error), is_own
+
+
+async def _visits(session: aiohttp.ClientSession, service: Found) -> AsyncIterator[Visit]:
+    """Yield the visits that end on a page or on a redirect, those with a host name first."""
+    candidates = await asyncio.to_thread(candidate_names, service.certificates)
+    for port in sorted(service.ports, key=lambda it: it != HTTPS_PORT)[:MAX_PORTS]:
+        async for found in _visits_at(session, service, port, candidates):
+            if _is_front(found):
+                yield found
+
+
+async def _visits_at(
+    session: aiohttp.ClientSession, service: Found, port: int, candidates: tuple[str, ...]
+) -> AsyncIterator[Visit]:
+    url, names = f"http://{service.address_of(port)}/", service.sites
+    plain = await visit(session, Target(url), names)
+    covered: tuple[str, ...] = ()
+    # A TLS port closes a plain connection, or answers it with status 400.
+    if plain is None or plain.answer.status == HTTPStatus.BAD_REQUEST or plain.is_tls:
+        secure = plain.target.url if plain is not None and plain.is_tls else url
+        certified = await _certified_names(secure, (*names, *candidates))
+        if certified is not None:
+            covered = await _covered_names(secure, candidates)
+            names = names or certified
+            if secure == url:
+                url = url.replace("http:", "https:", 1)
+                plain = await visit(session, Target(url), names)
+        elif plain is None and not is_proxy(service.program):
+            return
+    names = tuple(dict.fromkeys((*names, *covered)))
+    async for named in _named_visits(session, url, names, is_silent=plain is None):
+        if _needs_name(named, plain):
+            yield named
+    if plain is not None:
+        yield plain
+    others = tuple(it for it in candidates if it not in names)
+    async for named in _named_visits(session, url, others, is_silent=plain is None):
+        # A redirect that repeats the Host header does not show that the server has such a site.
+        if not named.answer.leads_to and (
+            plain is None or not is_same_page(named.answer, plain.answer)
+        ):
+            yield named
+
+
+async def _named_visits(
+    session: aiohttp.ClientSession, url: str, names: tuple[str, ...], *, is_silent: bool
+) -> AsyncIterator[Visit]:
+    """Visit ``url`` under each name: in turn, or all at once where each request may time out."""
+    for batch in [names] if is_silent else [(it,) for it in names]:
+        for found in await asyncio.gather(
+            *(visit(session, Target(url, it), names) for it in batch)
+        ):
+            if found is not None:
+                yield found
+
+
+async def _certified_names(url: str, sites: tuple[str, ...]) -> tuple[str, ...] | None:
+    parts = urlsplit(url)
+    address, port = parts.hostname or "", port_of(parts)
+    names = await certificate_names(address, port)
+    if names is not None:
+        return names
+    # Some servers refuse a handshake without a name that they know.
+    found = await asyncio.gather(*(certificate_names(address, port, it) for it in sites))
+    return next((it for it in found if it is not None), None)
+
+
+async def _covered_names(url: str, names: tuple[str, ...]) -> tuple[str, ...]:
+    parts = urlsplit(url)
+    checks = (has_certificate_for(parts.hostname or "", port_of(parts), it) for it in names)
+    return tuple(compress(names, await asyncio.gather(*checks)))
+
+
+def _is_front(found: Visit) -> bool:
+    return found.is_redirected or found.answer.status < HTTPStatus.BAD_REQUEST
+
+
+def _needs_name(named: Visit, plain: Visit | None) -> bool:
+    """Check whether the host name matters: for the certificate, or for the page."""
+    return named.is_tls or plain is None or not is_same_page(named.answer, plain.answer)
+
+
+async def _as_front(session: aiohttp.ClientSession, found: Visit, service: Found) -> Front:
+    # The probe follows the redirect from / by itself. The path behind it may hold a session, or change.
+    target = Target(urljoin(found.target.url, "/"), found.target.host)
+    if not found.is_good and found.target != target:
+        found = await visit(session, target, service.sites) or found
+    if target.host and await is_local(target.public_url):
+        by_name = await fetch(session, Target(target.public_url), trust=None)
+        by_address = await fetch(session, target, trust=None)
+        if by_name is not None and by_address is not None and by_name.status == by_address.status:
+            target = Target(target.public_url)
+    trust, wrong_dates = SYSTEM, ""
+    if found.is_tls:
+        trust, wrong_dates = await trust_for(session, target, service.certificates)
+    return Front(
+        target.url,
+        target.host,
+        found.answer.is_for_people or not found.is_good,
+        ca_file=trust.ca_file,
+        verify_tls=trust.verify,
+        warning=_warning(found, wrong_dates),
+        answer=found.answer,
+    )
+
+
+def _warning(found: Visit, wrong_dates: str) -> str:
+    if found.answer.leads_to:
+        return (
+            f"the probe would not reach the application: it ends on a redirect to {shown_url(found.answer.leads_to)}, "
+            f"which is another site or has no page on this machine. {SET_URL}"
+        )
+    if wrong_dates or not found.is_good:
+        reason = wrong_dates or f"HTTP status {found.answer.status}"
+        return (
+            f"the probe fails now ({reason}). It opens incidents only after it has succeeded once."
+        )
+    return ""
+
+
+async def proxy_warning(
+    session: aiohttp.ClientSession, page: Front, proxy: Found, backends: Iterable[Found]
+) -> str:
+    """Return a warning if ``proxy`` appears to answer ``page`` without its ``backends``, else an empty string."""
+    if page.answer is None or page.answer.leads_to or not is_proxy(proxy.program):
+        return ""
+    theirs = await _backend_pages(session, backends, Target(page.url, page.host).name)
+    if any(_is_passed_on(page.answer, it, proxy) for it in theirs):
+        return ""
+    # A backend that redirects or rejects a direct request may answer the proxy differently.
+    differs = bool(theirs) and all(
+        it.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND) for it in theirs
+    )
+    if not page.answer.is_file and not differs:
+        return ""
+    what = (
+        "looks like a static file"
+        if page.answer.is_file
+        else "is not a page of the services behind it"
+    )
+    return (
+        f"the probe may not reach the application: the page of {proxy.name} {what}, "
+        f"so it would stay healthy during an outage. {SET_URL}"
+    )
+
+
+async def _backend_pages(
+    session: aiohttp.ClientSession, backends: Iterable[Found], name: str
+) -> list[Answer]:
+    addresses = [it.address_of(port) for it in backends for port in it.ports][:MAX_PORTS]
+    pages = [await visit(session, Target(f"http://{it}/", name)) for it in addresses]
+    return [it.answer for it in pages if it is not None]
+
+
+async def is_stable(session: aiohttp.ClientSession, page: Front, proxy: Found) -> bool:
+    """Check whether two requests for ``page`` return the same. Otherwise a comparison with it proves nothing."""
+    again = await visit(session, Target(page.url, page.host))
+    return (
+        again is not None
+        and page.answer is not None
+        and _is_passed_on(page.answer, again.answer, proxy)
+    )
+
+
+def _is_passed_on(mine: Answer, behind: Answer, proxy: Found) -> bool:
+    return is_same_page(mine, behind) or is_passed_on(proxy.program, mine, behind)

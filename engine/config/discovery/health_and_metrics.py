@@ -1,0 +1,111 @@
+"""Discovery of local services' health endpoints and of a Prometheus server's metrics.
+
+Only GET requests are sent, and only to addresses on which a service listens. No address is guessed.
+"""
+
+import asyncio
+from collections.abc import Iterable
+from http import HTTPStatus
+from typing import Any
+from urllib.parse import urljoin
+
+import aiohttp
+import msgspec
+
+from engine.config.discovery.prometheus_metrics import Metrics, metrics_of, that_count_calls
+from engine.config.discovery.site_requests import fetch_or_raise, is_catch_all
+from engine.core.io.command_output import json_in
+from engine.core.io.http_body import up_to
+from engine.remediation.orchestrators.discovered import Found, Looked, counted, kind_of
+from engine.remediation.orchestrators.health_checks import USUAL, Answer
+from engine.telemetry.redirects import Target
+
+__all__ = ["look_at_any_prometheus", "look_at_prometheus", "with_health"]
+
+WITHIN_S = 2.0
+MOST_PORTS = 2
+"""Common health paths are not tried on a service with more ports, as it is no ordinary web service."""
+MAX_BYTES = 32 << 20
+
+
+async def with_health(services: tuple[Found, ...]) -> tuple[Found, ...]:
+    """Return ``services``, each with the health endpoint that responded, if any."""
+    timeout = aiohttp.ClientTimeout(total=WITHIN_S)
+    async with aiohttp.ClientSession(timeout=timeout) as session:
+        return tuple(await asyncio.gather(*(_with_page(session, it) for it in services)))
+
+
+async def _with_page(session: aiohttp.ClientSession, service: Found) -> Found:
+    if service.state or kind_of(service.program)[1]:
+        return service
+    usual = [f"http://{service.address_of(port)}{path}" for port in service.ports for path in USUAL]
+    fallback = ""
+    for tried in (*service.pages, *(usual if len(service.ports) <= MOST_PORTS else ())):
+        try:
+            url, page = await _fetch_with_slash(session, tried)
+        except TimeoutError:
+            break  # Do not add load to a slow service: it still processes abandoned requests.
+        except (aiohttp.ClientError, OSError, ValueError):
+            continue
+        if page.status not in (HTTPStatus.OK, HTTPStatus.NO_CONTENT):
+            continue
+        if tried in service.pages or not await is_catch_all(session, Target(url), page):
+            return msgspec.structs.replace(service, health=url)
+        if page.kind != "text/html":
+            # Unlike an index.html, this is computed: it shows at least that the service answers.
+            fallback = fallback or url
+    return msgspec.structs.replace(service, health=fallback or service.health)
+
+
+async def _fetch_with_slash(session: aiohttp.ClientSession, url: str) -> tuple[str, Answer]:
+    """Return ``url`` and its response, after a redirect that only appends a slash, as Django's does."""
+    page = await fetch_or_raise(session, Target(url))
+    if page.leads_to and urljoin(url, page.leads_to) == f"{url}/":
+        return f"{url}/", await fetch_or_raise(session, Target(f"{url}/"))
+    return url, page
+
+
+async def look_at_any_prometheus(
+    urls: Iterable[str], services: Iterable[Found]
+) -> tuple[Looked, Metrics]:
+    """Query the Prometheus servers at ``urls`` and return the result that covers most services."""
+    known = tuple(services)
+    names = tuple(it.name for it in known)
+    aliases = tuple((it.name, it.aliases) for it in known)
+    places = dict.fromkeys(it.rstrip("/") for it in urls)
+    found = await asyncio.gather(*(look_at_prometheus(it, names, aliases) for it in places))
+    return max(found, key=lambda it: len(it[1].services))
+
+
+async def look_at_prometheus(
+    url: str, services: tuple[str, ...], aliases: Iterable[tuple[str, Iterable[str]]] = ()
+) -> tuple[Looked, Metrics]:
+    """Return a status message and the request metrics that the server has for ``services``."""
+    url = url.rstrip("/")
+    timeout = aiohttp.ClientTimeout(total=2 * WITHIN_S)
+    try:
+        async with aiohttp.ClientSession(timeout=timeout) as session:
+            names = that_count_calls(await _data(session, f"{url}/api/v1/label/__name__/values"))
+            series = await _data(session, f"{url}/api/v1/series", names[0]) if names else []
+    except (aiohttp.ClientError, TimeoutError, OSError):
+        return Looked("prometheus", False, f"{url}: nobody answers"), Metrics(url)
+    except ValueError as error:
+        return Looked("prometheus", False, f"{url}: {error}"), Metrics(url)
+    rows = [it for it in series if isinstance(it, dict)]
+    metrics = metrics_of(url, names, rows, services, aliases)
+    if not metrics.names:
+        return Looked("prometheus", False, f"{url}: it counts no calls of these"), metrics
+    said = f"{url}: {metrics.names[0]} of {counted(len(metrics.services), 'service')}"
+    return Looked("prometheus", True, said), metrics
+
+
+async def _data(session: aiohttp.ClientSession, url: str, match: str = "") -> list[Any]:
+    async with session.get(url, params={"match[]": match} if match else {}) as answer:
+        if answer.status in {401, 403}:
+            raise ValueError("it wants a token: write token_file in [[prometheus]]")
+        body = await up_to(MAX_BYTES, answer.content)
+    found = json_in(body)
+    data = found.get("data") if isinstance(found, dict) else None
+    if not isinstance(data, list):
+        raise ValueError("it does not answer as Prometheus does")
+    return data

@@ -1,0 +1,37 @@
+"""Discovery of the local address at which each port of a service accepts connections."""
+
+import asyncio
+from collections.abc import Iterable
+
+import msgspec
+
+from engine.config.discovery.processes import listening_addresses
+from engine.config.discovery.sockets import connect_addresses
+from engine.remediation.orchestrators.discovered import Found
+
+CONNECT_TIMEOUT_S = 1.0
+MAX_PORTS = 32
+
+
+async def with_listeners(services: Iterable[Found]) -> tuple[Found, ...]:
+    """Return ``services`` with the address for each port on which they listen."""
+    return tuple(await asyncio.gather(*map(_with_listeners, services)))
+
+
+async def _with_listeners(service: Found) -> Found:
+    bound = await asyncio.to_thread(listening_addresses, service)
+    listeners = {}
+    for port in service.ports[:MAX_PORTS]:
+        first, *others = connect_addresses(bound.get(port, ()))
+        listeners[port] = first if not others or await _accepts(first, port) else others[0]
+    return msgspec.structs.replace(service, listeners=listeners)
+
+
+async def _accepts(address: str, port: int) -> bool:
+    try:
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            _, writer = await asyncio.open_connection(address, port)
+    except OSError:
+        return False
+    writer.transport.abort()
+    return True

@@ -1,0 +1,294 @@
+"""Discovery of a service's logs, ports and connections from ``/proc``.
+
+Only processes that the current user may inspect are visible.
+"""
+
+import os
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from engine.config.discovery.capabilities import binding_of
+from engine.config.discovery.log_selection import Written, chosen, is_json
+from engine.config.discovery.proxy_settings import ProxyProcess, ProxySettings, read_proxy_settings
+from engine.config.discovery.settings_files import certificates_in, lines_of, sites_in
+from engine.config.discovery.sockets import Socket, outgoing, read
+from engine.remediation.orchestrators.base_binding import Bound
+from engine.remediation.orchestrators.discovered import Found, Told
+from engine.remediation.orchestrators.health_checks import is_proxy
+from engine.remediation.orchestrators.telemetry_names import names_in
+
+__all__ = [
+    "Connections",
+    "listening_addresses",
+    "metrics_addresses",
+    "shares_our_network",
+    "taken_ports",
+    "with_processes",
+]
+
+PROC = Path("/proc")
+MAX_PROCESSES = 256
+"""Maximum number of processes inspected per service. More workers add no information."""
+MAX_FILES = 4_096
+"""Maximum number of file descriptors inspected per process."""
+END_BYTES = 65_536
+"""Number of bytes read from the end of a log. A single line can be this long."""
+_LISTENS = re.compile(r"--web\.listen-address(?:=|\0)([^\0]*:\d+)")
+CONTAINERS = {"docker", "compose"}
+
+
+def with_processes(service: Found, proc: Path = PROC) -> Found:
+    """Return ``service`` with the details from its processes, if it runs on this machine."""
+    if not service.pid:
+        return service
+    family = _family(service.pid, proc)
+    listening = _listening(service.pid, family, proc)
+    found = msgspec.structs.replace(service, ports=service.ports or tuple(sorted(listening)))
+    if service.resource.get("type") in CONTAINERS:
+        # A container has its own file system, and its runtime has already reported its environment.
+        sites = _proxy_settings(service, family, proc, proc / str(service.pid) / "root").sites
+        return msgspec.structs.replace(found, sites=found.sites or sites)
+    texts = [it for pid in family for it in _texts(pid, proc)]
+    inherited = Told(_texts(_parent(service.pid, proc), proc), of_process=True).variables
+    programs = _programs(listening, family, proc)
+    arguments = _text(proc / str(service.pid) / "cmdline").split("\0")
+    settings = tuple(lines_of(arguments, programs, Path(_link(proc / str(service.pid) / "cwd"))))
+    proxy = _proxy_settings(service, family, proc, Path("/"))
+    return msgspec.structs.replace(
+        _with_log(found, family, proc),
+        program=" ".join([service.program, *programs]),
+        told=Told(texts, (*settings, *proxy.lines), of_process=True).without(inherited),
+        sites=proxy.sites or sites_in(settings),
+        certificates=proxy.certificates or certificates_in(settings),
+        aliases=service.aliases or names_in(texts),
+    )
+
+
+def _proxy_settings(service: Found, family: Iterable[int], proc: Path, root: Path) -> ProxySettings:
+    """Return the configuration of the first proxy among the processes, which a script may have started."""
+    started = [(it, Path(_link(proc / str(it) / "exe")).name) for it in family]
+    for pid, program in (*started, (service.pid, service.program)):
+        if is_proxy(program):
+            folder = proc / str(pid)
+            variables = (it.partition("=") for it in _text(folder / "environ").split("\0"))
+            environment = {name: value for name, _, value in variables}
+            arguments = _text(folder / "cmdline").split("\0")
+            directory = Path(_link(folder / "cwd") or "/")
+            return read_proxy_settings(
+                ProxyProcess(program, arguments, environment, directory, root)
+            )
+    return ProxySettings()
+
+
+def _with_log(service: Found, family: Iterable[int], proc: Path) -> Found:
+    """Return ``service`` with the most useful log file that it or its supervisor writes."""
+    files = [Written(it, _end(Path(it))) for it in (service.log, service.errors) if it]
+    files += _written(family, proc)
+    log = chosen(it for it in files if os.access(it.path, os.R_OK))
+    if log is not None:
+        form = "json" if is_json(log.end) else "plain"
+        return msgspec.structs.replace(service, log=log.path, log_format=form, missing=())
+    binding = binding_of(service.resource)
+    if not files and isinstance(binding, Bound) and binding.keeps_log:
+        return service
+    why = f"may not read {files[0].path}" if files else "it writes no file"
+    return msgspec.structs.replace(service, log="", missing=service.missing or (f"log ({why})",))
+
+
+def _family(first: int, proc: Path = PROC) -> tuple[int, ...]:
+    """Return the PIDs of a process and all its descendants."""
+    found: list[int] = []
+    rest = [first]
+    while rest and len(found) < MAX_PROCESSES:
+        found.append(pid := rest.pop())
+        for children in (proc / str(pid)).glob("task/*/children"):
+            rest += map(int, _text(children).split())
+    return tuple(found)
+
+
+def _parent(pid: int, proc: Path) -> int:
+    """Return the parent's PID, or 0 if it is unknown."""
+    found = re.search(r"^PPid:\s*(\d+)", _text(proc / str(pid) / "status"), re.MULTILINE)
+    return int(found[1]) if found else 0
+
+
+def _listening(pid: int, family: Iterable[int], proc: Path = PROC) -> dict[int, int]:
+    """Return the ports on which a service listens in its network namespace, with their socket inodes."""
+    held = _held(family, proc)
+    return {it.port: it.inode for it in _sockets(pid, proc) if it.listens and it.inode in held}
+
+
+def _programs(listening: Mapping[int, int], family: Iterable[int], proc: Path) -> tuple[str, ...]:
+    """Return the names of the listening executables, which identify a database under any service name."""
+    sockets = set(listening.values())
+    found = (_link(proc / str(it) / "exe") for it in family if sockets & _held([it], proc))
+    return tuple(dict.fromkeys(Path(it).name for it in found if it))
+
+
+def _text(path: Path) -> str:
+    try:
+        return path.read_bytes().decode(errors="replace")
+    except OSError:
+        return ""
+
+
+def _link(path: Path) -> str:
+    """Return the target of a ``/proc`` link, which may not be a path, or "" if it is unreadable."""
+    try:
+        return os.readlink(path)  # noqa: PTH115 -- it is no path
+    except OSError:
+        return ""
+
+
+def _texts(pid: int, proc: Path) -> Iterator[str]:
+    """Yield the environment variables and command-line arguments of a process."""
+    for name in ("environ", "cmdline"):
+        yield from _text(proc / str(pid) / name).split("\0")
+
+
+def _written(family: Iterable[int], proc: Path) -> Iterator[Written]:
+    """Yield the files that the processes have open for appending or write-only, as logs are."""
+    seen: set[str] = set()
+    for pid in family:
+        folder = proc / str(pid)
+        for number in sorted(_descriptors(folder)):
+            file = folder / "fd" / str(number)
+            path = _link(file)
+            if path in seen or not path.startswith("/") or not _is_appended(folder, number):
+                continue
+            seen.add(path)
+            # In another mount namespace the same path may be a different file.
+            with suppress(OSError):
+                if Path(path).is_file() and file.samefile(path):
+                    yield Written(path, _end(Path(path)), max(number, 1))
+
+
+def _descriptors(process: Path) -> list[int]:
+    try:
+        with os.scandir(process / "fd") as files:
+            return [int(it.name) for _, it in zip(range(MAX_FILES), files, strict=False)]
+    except OSError:
+        return []
+
+
+def _is_appended(process: Path, number: int) -> bool:
+    """Check whether a file descriptor is write-only, or read-write in append mode."""
+    found = re.search(r"^flags:\s*([0-7]+)", _text(process / "fdinfo" / str(number)), re.MULTILINE)
+    flags = int(found[1], 8) if found else os.O_RDONLY
+    how = flags & os.O_ACCMODE
+    return how == os.O_WRONLY or (how == os.O_RDWR and bool(flags & os.O_APPEND))
+
+
+def _end(log: Path) -> bytes:
+    """Return the last ``END_BYTES`` of a file, or empty bytes if it cannot be read."""
+    try:
+        with log.open("rb") as file:
+            file.seek(max(0, log.stat().st_size - END_BYTES))
+            return file.read(END_BYTES)
+    except OSError:
+        return b""
+
+
+def _held(family: Iterable[int], proc: Path = PROC) -> set[int]:
+    """Return the inodes of the sockets that the processes have open."""
+    found: set[int] = set()
+    for pid in family:
+        folder = proc / str(pid)
+        for number in _descriptors(folder):
+            kind, _, inode = _link(folder / "fd" / str(number)).partition(":[")
+            if kind == "socket":
+                found.add(int(inode.rstrip("]")))
+    return found
+
+
+def _sockets(pid: int, proc: Path = PROC) -> Iterator[Socket]:
+    """Yield all TCP sockets in the network namespace of a process."""
+    for table in ("tcp", "tcp6"):
+        yield from read(_text(proc / str(pid) / "net" / table))
+
+
+def _network(pid: int) -> str:
+    return _link(PROC / str(pid) / "ns" / "net")
+
+
+def shares_our_network(pid: int) -> bool:
+    """Check whether a process is in the same network namespace as this one."""
+    return bool(pid) and _network(pid) == _network(os.getpid())
+
+
+def listening_addresses(service: Found) -> dict[int, list[str]]:
+    """Return, by port, the addresses of this machine on which ``service`` listens.
+
+    The published port of a container is held by a process of its runtime, so any listener on it counts.
+    """
+    listeners = [it for it in _sockets(os.getpid()) if it.listens and it.port in service.ports]
+    held = _held(_family(service.pid)) if service.pid else set[int]()
+    found: dict[int, list[str]] = {}
+    for it in [it for it in listeners if it.inode in held] or listeners:
+        found.setdefault(it.port, []).append(it.address)
+    return found
+
+
+class Connections:
+    """Accumulates the connections between services over repeated samples."""
+
+    def __init__(self, services: Iterable[Found]) -> None:
+        """Track those of ``services`` that have a process on this machine."""
+        self._here = [it for it in services if it.pid]
+        self._by_port = {
+            (_network(it.pid), port): it.name
+            for it in self._here
+            for port in _listening(it.pid, _family(it.pid))
+        }
+        self._published = {port: it.name for it in self._here for port in it.ports}
+        self._by_address = {
+            host: it.name for it in self._here for host in it.hosts if host[:1].isdigit()
+        }
+        self.seen: dict[str, set[str]] = {it.name: set() for it in self._here}
+
+    def look(self) -> None:
+        """Sample the current connections."""
+        tables: dict[str, list[Socket]] = {}
+        for service in self._here:
+            network = _network(service.pid)
+            if network not in tables:
+                tables[network] = outgoing(_sockets(service.pid))
+            held = _held(_family(service.pid))
+            for socket in tables[network]:
+                callee = self._callee(network, socket) if socket.inode in held else None
+                if callee is not None and callee != service.name:
+                    self.seen[service.name].add(callee)
+
+    def _callee(self, network: str, socket: Socket) -> str | None:
+        if socket.peer in self._by_address:
+            return self._by_address[socket.peer]
+        if socket.peer != socket.address and not socket.peer.startswith("127."):
+            return None
+        return self._by_port.get((network, socket.peer_port)) or self._published.get(
+            socket.peer_port
+        )
+
+    def result(self) -> Mapping[str, frozenset[str]]:
+        """Return, for each caller, the services that it was connected to."""
+        return {name: frozenset(callees) for name, callees in self.seen.items()}
+
+
+def metrics_addresses(proc: Path = PROC) -> tuple[str, ...]:
+    """Return the URLs from the ``--web.listen-address`` flags of all processes, such as Prometheus."""
+    found = (
+        it[1]
+        for folder in proc.glob("[0-9]*")
+        if (it := _LISTENS.search(_text(folder / "cmdline")))
+    )
+    # An address without a host means all interfaces.
+    places = (re.sub(r"^(?:0\.0\.0\.0|\[::\])?:", "127.0.0.1:", it) for it in found)
+    return tuple(sorted({f"http://{it}/" for it in places}))
+
+
+def taken_ports() -> frozenset[int]:
+    """Return the ports that are in use for listening on this machine."""
+    return frozenset(it.port for it in _sockets(os.getpid()) if it.listens)

@@ -1,0 +1,53 @@
+"""Differences between the discovered services and the settings file. No I/O."""
+
+from collections.abc import Iterable, Mapping
+
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.remediation.orchestrators.base_binding import SAME_SERVICE, fields_of
+from engine.remediation.orchestrators.discovered import Evidence, Found, FoundCall
+from engine.remediation.resources.bindings import Binding
+from engine.telemetry.service_names import ServiceNames
+
+__all__ = ["new_calls", "news"]
+
+
+def news(
+    found: Iterable[Found], resources: Mapping[str, Binding], manifest: Manifest
+) -> tuple[tuple[Found, ...], tuple[str, ...]]:
+    """Return the newly discovered services, and the names of configured ones that were not found.
+
+    A service that the user has renamed is recognized by its resource binding.
+    """
+    names = ServiceNames.of(manifest.service)
+    bound = {_key(fields_of(it)): name for name, it in resources.items()}
+    known: set[str] = set()
+    new = []
+    for service in found:
+        name = bound.get(_key(service.resource)) or names.match(service.name)
+        if name is None:
+            new.append(service)
+        else:
+            known.add(name)
+    return tuple(new), tuple(it.name for it in manifest.service if it.name not in known)
+
+
+def new_calls(found: Iterable[FoundCall], manifest: Manifest) -> tuple[FoundCall, ...]:
+    """Return the observed calls between configured services that the manifest lacks.
+
+    Calls inferred from a service's configuration count only if the manifest has no calls at all,
+    because the user may have removed one on purpose.
+    """
+    names = ServiceNames.of(manifest.service)
+    known = {(it.caller, it.callee) for it in manifest.call}
+    seen = {
+        (names.match(it.caller), names.match(it.callee)): it
+        for it in found
+        if it.known_by is Evidence.SOCKETS or (not known and it.known_by is Evidence.ENVIRONMENT)
+    }
+    return tuple(it for pair, it in seen.items() if None not in pair and pair not in known)
+
+
+def _key(table: Mapping[str, object]) -> tuple[tuple[str, str], ...]:
+    """Return a comparison key for a resource, treating omitted and empty fields alike."""
+    named = {key: value for key, value in table.items() if value and key not in SAME_SERVICE}
+    return tuple(sorted((key, str(value)) for key, value in named.items()))

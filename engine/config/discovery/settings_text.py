@@ -1,0 +1,213 @@
+"""Generation and editing of the settings file that ``main.py connect`` writes. No I/O."""
+
+from collections.abc import Container, Iterable, Iterator, MutableMapping, Sequence
+
+import tomlkit
+from tomlkit.items import Table
+
+from engine.config.discovery.capabilities import abilities
+from engine.config.discovery.prometheus_metrics import Metrics
+from engine.config.services import internal_name, toml
+from engine.core.codec import Malformed
+from engine.core.io.toml_editing import EditableToml, Row, add_key, string_like
+from engine.core.types import Policy
+from engine.remediation.orchestrators.discovered import Found, FoundCall, Promised, kind_of
+
+__all__ = [
+    "free_ports",
+    "is_said_again",
+    "place_text",
+    "promise_text",
+    "services_text",
+    "whole_text",
+    "with_mode",
+]
+
+_HEAD = """\
+# Your fleet, as `main.py connect` found it. Edit it as you like: `main.py connect` shows what is new since.
+# Everything that can stand here: docs/operations.md
+"""
+_PLACE_HEAD = """\
+# What `main.py join` found on this machine. Edit it as you like, then run `main.py join` again.
+# Everything that can stand here: docs/operations.md
+"""
+_TRUST = "earns_trust = true      # step by step, service by service: main.py trust; what is new there asks first"
+_MODES = {
+    "observe": "it says what it would do, and does nothing",
+    "ask": "it asks before it does anything",
+    "auto": "it repairs alone",
+}
+_RISKS = ("low", "medium", "high")
+FIRST_PORT = 4_318
+"""The default OTLP/HTTP port."""
+
+
+def free_ports(taken: Iterable[int], count: int) -> int:
+    """Return the first port of a range of ``count`` consecutive free ports."""
+    used = set(taken)
+    return next(
+        first for first in range(FIRST_PORT, 65_535) if used.isdisjoint(range(first, first + count))
+    )
+
+
+def whole_text(
+    name: str,
+    mode: str,
+    port: int,
+    services: Sequence[Found],
+    calls: Sequence[FoundCall],
+    metrics: Metrics,
+    promise: Promised | None = None,
+) -> str:
+    """Return the text of a new settings file."""
+    parts = [
+        f"{_HEAD}name = {toml(name)}\n{_TRUST}",
+        _automation(mode),
+        f"[doors]                 # send traces, metrics, logs and alerts here, if you have them\nport = {port}",
+    ]
+    if promise is not None:
+        parts.append(promise_text(promise, [it.name for it in services]).rstrip())
+    if metrics.label:
+        parts.append(_prometheus(metrics))
+    return "\n\n".join([*parts, services_text(services, calls)])
+
+
+def place_text(
+    name: str, services: Sequence[Found], calls: Sequence[FoundCall], metrics: Metrics
+) -> str:
+    """Return a new settings file for a node that joins a swarm: its services and their monitoring."""
+    parts = [f"{_PLACE_HEAD}name = {toml(name)}"]
+    if metrics.label:
+        parts.append(_prometheus(metrics))
+    return "\n\n".join([*parts, services_text(services, calls)])
+
+
+def promise_text(promise: Promised, known: Container[str]) -> str:
+    """Return the probe's settings table. It names the probed service only if that is in ``known``."""
+    who = f"\nservice = {toml(promise.service)}" if promise.service in known else ""
+    who += f"\nhost = {toml(promise.host)}" if promise.host else ""
+    who += f"\nca_file = {toml(promise.ca_file)}" if promise.ca_file else ""
+    who += "" if promise.verify_tls else "\nverify_tls = false      # only its dates are checked"
+    return f"""\
+[promise]               # what people use: each agent asks for it, as one of them
+url = {toml(promise.url)}{who}
+"""
+
+
+def _automation(mode: str) -> str:
+    """Return a new table that sets ``mode`` for every risk."""
+    allowed = "\n".join(f"{risk} = {toml(mode)}" for risk in _RISKS)
+    return f"[automation]            {_mode_comment(mode)}\n{allowed}"
+
+
+def _mode_comment(mode: str) -> str:
+    return f"# {_MODES[mode]}; else: {', '.join(it for it in _MODES if it != mode)}"
+
+
+def with_mode(text: str, mode: str) -> str | None:
+    """Return ``text`` with ``mode`` set for every risk level, or None if it has no policy table.
+
+    If ``mode`` was also the last one requested, the user's later edits are kept unless they are
+    more permissive.
+    """
+    document = EditableToml(text)
+    table = _automation_in(document)
+    if table is None:
+        return None
+    is_repeated = _names_mode(table, mode)
+    for risk in _RISKS:
+        former = table.get(risk)
+        wanted = str(Policy(former or mode).stricter(Policy(mode))) if is_repeated else mode
+        if former is None and not is_repeated:
+            add_key(table, risk, tomlkit.string(wanted))
+        elif former not in (None, wanted):
+            table[risk] = string_like(wanted, former)
+    if isinstance(table, Table) and not is_repeated:
+        own = table.trivia.comment
+        for it in _MODES:
+            own = own.replace(_mode_comment(it), "")
+        table.trivia.comment = f"{_mode_comment(mode)} {own.strip()}".rstrip()
+        table.trivia.comment_ws = table.trivia.comment_ws or "  "
+    return document.text()
+
+
+def is_said_again(text: str, mode: str) -> bool:
+    """Check whether ``mode`` was the last one requested, according to the policy table's comment."""
+    try:
+        return _names_mode(_automation_in(EditableToml(text)), mode)
+    except Malformed:
+        return False  # The command reports that when it reads the settings.
+
+
+def _automation_in(document: EditableToml) -> Row | None:
+    tables = (it.get("automation") for it in document.sections)
+    return next((it for it in tables if isinstance(it, MutableMapping)), None)
+
+
+def _names_mode(table: Row | None, mode: str) -> bool:
+    return isinstance(table, Table) and _MODES[mode] in table.trivia.comment
+
+
+def _prometheus(metrics: Metrics) -> str:
+    rows = (
+        {
+            "metric": name,
+            "promql": f"sum without (instance, pod) ({name})",
+            "service_label": metrics.label,
+        }
+        for name in metrics.names
+    )
+    listed = "".join(f"  {toml(row)},\n" for row in rows)
+    return f"[[prometheus]]\nurl = {toml(metrics.url)}\nquery = [\n{listed}]"
+
+
+def services_text(services: Sequence[Found], calls: Sequence[FoundCall]) -> str:
+    """Return the ``[[service]]`` tables, in a form that can be appended to an existing file."""
+    return "\n".join("\n".join([*_service(it, calls), ""]) for it in services)
+
+
+def call_text(call: FoundCall) -> str:
+    """Return a ``[[call]]`` table, for a file that already lists both services."""
+    names = f"caller = {toml(call.caller)}\ncallee = {toml(call.callee)}"
+    return f"[[call]]\n{names}\nknown_by = {toml(call.known_by.value)}\n"
+
+
+def _service(service: Found, calls: Iterable[FoundCall]) -> Iterator[str]:
+    kind, keeps_data = kind_of(service.program)
+    yield f"[[service]]             # {service.place}"
+    yield f"name = {toml(service.name)}"
+    if service.aliases:
+        yield f"aliases = {toml(service.aliases)}"
+    if kind != "http":
+        yield f"kind = {toml(kind)}"
+    if keeps_data:
+        yield "stateful = true"
+    if service.job:
+        yield "job = true"
+    if service.health:
+        yield f"health = {toml(service.health)}"
+    if service.host:
+        yield f"host = {toml(service.host)}"
+    if service.log:
+        is_plain = service.log_format == "plain"
+        log = service.log if is_plain else {"path": service.log, "format": service.log_format}
+        yield f"log = {toml(log)}"
+    if abilities(service.resource) or (service.job and service.resource):
+        yield f"resource = {toml(service.resource)}"
+    callees = {it.callee: it.known_by.value for it in calls if it.caller == service.name}
+    if callees:
+        yield f"calls = {toml(callees)}"
+
+
+def with_alias(text: str, service: str, alias: str) -> str | None:
+    """Return ``text`` with ``alias`` added to ``service``, or None if the service is not listed."""
+    document = EditableToml(text)
+    for row in document.rows("service"):
+        if internal_name(str(row.get("name"))) != internal_name(service):
+            continue
+        if "aliases" not in row:
+            add_key(row, "aliases", tomlkit.array(toml([alias])))
+        elif alias not in row["aliases"]:
+            row["aliases"].append(string_like(alias, next(iter(row["aliases"]), None)))
+        return document.text()
+    return None

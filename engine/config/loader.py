@@ -1,0 +1,488 @@
+"""The TOML settings file of an engine that monitors a real fleet.
+
+It defines the fleet or refers to a manifest, and configures monitoring, remediation and
+notifications. It also sets the swarm's autonomy or refers to a policy file. It contains no secrets:
+tokens are in 0600 files that it refers to.
+"""
+
+import shutil
+from math import isfinite
+from pathlib import Path
+from typing import Annotated, TypeVar
+from urllib.parse import urlsplit
+
+import msgspec
+
+from engine.config.services import Spellings, manifest_text, read_fleet, take_fleet
+from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
+from engine.consensus.cluster.policy import Automation, Handover, Rules, read_rules, write_rules
+from engine.core.codec import Malformed, digest_of, encode
+from engine.core.durations import seconds_of
+from engine.core.io.files import replace_file
+from engine.core.io.toml_files import tables_in
+from engine.core.paths import RunPaths
+from engine.core.types import SignalKind
+from engine.llm.mcp.settings import ForeignServer
+from engine.llm.settings import Models
+from engine.notify.settings import Tell
+from engine.remediation.orchestrators.command_safety import objection_to
+from engine.remediation.orchestrators.custom_parameters import Turnable
+from engine.remediation.resources.bindings import Binding, Command, fields_of, on_this_machine
+from engine.remediation.resources.validation import read_resources
+from engine.telemetry.adapters import cloudwatch_settings
+from engine.telemetry.adapters.log_lines import Format, objection_to_level
+from engine.telemetry.adapters.prometheus_settings import Asked, Server
+
+T = TypeVar("T")
+R = TypeVar(
+    "R", "LogFile", "Bound", "Promise", cloudwatch_settings.Metric, cloudwatch_settings.LogGroup
+)
+Port = Annotated[int, msgspec.Meta(ge=0, le=65_535)]
+
+
+HealthUrl = Annotated[str, msgspec.Meta(max_length=2_000)]
+"""A health check URL. ``_check_url`` validates it, so that the error can name the setting."""
+
+
+HostName = Annotated[
+    str,
+    msgspec.Meta(pattern=r"^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:\d{1,5})?$", max_length=255),
+]
+
+
+def _check_url(setting: str, url: str) -> None:
+    """Raise a ``ValueError`` that names ``setting`` if ``url`` cannot be probed. Passwords are not shown."""
+    scheme, separator, rest = url.partition("://")
+    address = (rest if separator else url).rpartition("@")[2].partition("?")[0]
+    shown = f"{scheme}://{address}" if separator else address
+    if not separator:
+        raise ValueError(f"{setting}: {shown!r} has no scheme. Use {f'http://{shown}'!r}")
+    if scheme not in ("http", "https", "tcp"):
+        raise ValueError(f"{setting}: {shown!r} must begin with http://, https:// or tcp://")
+    try:
+        parts = urlsplit(url)
+        host, port = parts.hostname or "", parts.port
+    except ValueError:
+        host, port = "", None
+    if not host or any(map(str.isspace, host)):
+        example = f"{scheme}://127.0.0.1:8080 or {scheme}://[::1]:8080"
+        raise ValueError(f"{setting}: {shown!r} has no valid host and port. Use {example}")
+    if scheme == "tcp" and (port is None or not url.endswith(f":{port}") or "/" in rest):
+        raise ValueError(f"{setting}: {shown!r} must have the form tcp://HOST:PORT")
+
+
+class Doors(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Listen address for OTLP and Alertmanager webhooks.
+
+    ``port`` feeds all agents, and each of the following ports feeds one agent.
+    """
+
+    host: str = "127.0.0.1"
+    port: Port = 4318
+    certificate: str = ""
+    key: str = ""
+    names: tuple[str, ...] = ()
+    token_file: str = ""
+    """A 0600 file with the senders' bearer token, created if missing. Defaults to the instance's own token."""
+    token_variable: str = ""
+    """An environment variable that holds the token, as an alternative to ``token_file``."""
+
+
+class LogFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A log to follow: a file, a unit's journal, a container's log or a command's output."""
+
+    service: str
+    path: str = ""
+    format: Format = Format.JSON
+    """The format of a log file. The formats of the other sources are known."""
+    unit: str = ""
+    """A systemd unit, read with ``journalctl``."""
+    container: str = ""
+    """A container, read with ``docker logs``."""
+    command: tuple[str, ...] = ()
+    """Program and arguments, without a shell: ``["kubectl", "logs", "-f", "deploy/orders"]``."""
+    level: str = ""
+    """A regular expression whose group captures the log level, for logs in an unusual format."""
+
+    def __post_init__(self) -> None:
+        """Require exactly one log source and a valid level pattern."""
+        if sum(map(bool, (self.path, self.unit, self.container, self.command))) != 1:
+            raise ValueError("name one of path, unit, container and command")
+        objection = objection_to_level(self.level) if self.level else ""
+        if objection:
+            raise ValueError(objection)
+
+
+class Bound(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A metric with a limit. The swarm warns before the limit is reached."""
+
+    service: str
+    metric: str
+    """The metric's name in its source."""
+    kind: SignalKind
+    """``memory``, ``disk``, ``files``, ``pool``, ``queue`` or ``quota``."""
+    limit: Annotated[float, msgspec.Meta(gt=0)]
+
+    def __post_init__(self) -> None:
+        """Require a kind of limited resource and a finite limit."""
+        if not self.kind.is_bounded or not isfinite(self.limit):
+            raise ValueError("kind is memory, disk, files, pool, queue or quota, limit a number")
+
+
+class Promise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The probe that checks the SLO. Each agent runs it independently."""
+
+    url: HealthUrl = ""
+    """A user-facing URL, or ``tcp://host:port``."""
+    query: str = ""
+    """A Prometheus query for the fraction (0 to 1) of user requests that fail, as an alternative to ``url``."""
+    service: str = ""
+    """The user-facing service. Defaults to the service that is called from outside."""
+    host: HostName | None = None
+    """The host name that users request, if ``url`` has only an IP address. Many servers require it."""
+    ca_file: str = ""
+    """The absolute path of a PEM file with a private certificate authority to trust."""
+    verify_tls: bool = True
+    """False checks only the certificate's validity dates, and not its issuer or host name."""
+
+    def __post_init__(self) -> None:
+        """Require either a valid URL or a query, and an absolute ``ca_file``."""
+        if bool(self.url) == bool(self.query):
+            raise ValueError("name url or query, and not both")
+        if self.url:
+            _check_url("url", self.url)
+        if self.ca_file and not Path(self.ca_file).is_absolute():
+            raise ValueError(f"ca_file {self.ca_file!r} is a relative path. Write the whole path")
+
+    def asked(self, server: Server | None) -> Asked:
+        """Return the probe's request. A query is sent to ``server``."""
+        return Asked(self.url, self.query, server, self.host or "", self.ca_file, self.verify_tls)
+
+
+class Alerts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Settings for the alerts that other systems send."""
+
+    repeat: str = "4h"
+    """The interval at which firing alerts are resent (Alertmanager's ``repeat_interval``).
+
+    An alert that is not resent counts as resolved. If a longer interval is observed, that one is used.
+    """
+
+    def __post_init__(self) -> None:
+        """Require ``repeat`` to be a non-zero duration."""
+        if not seconds_of(self.repeat):
+            raise ValueError("repeat is a time, such as 4h")
+
+    @property
+    def last_ms(self) -> int:
+        """The time after which an alert that is not resent counts as resolved."""
+        return 1_000 * seconds_of(self.repeat)
+
+
+class Mirror(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A DynamoDB table that the ledger is copied to."""
+
+    table: str
+
+
+class Runbooks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The location of the user's runbooks, and the model that searches them."""
+
+    folder: str
+    """The directory of Markdown files, relative to the settings file."""
+    model: str = ""
+    """A local embedding model for semantic search: a huggingface.co name, or a directory.
+
+    A directory is relative to the settings file.
+    """
+
+    def beside(self, settings_file: Path) -> Path:
+        """Return the absolute runbook directory, resolved against the original ``settings_file``."""
+        return (settings_file.parent / Path(self.folder).expanduser()).absolute()
+
+    def model_beside(self, settings_file: Path) -> str:
+        """Return the model's name, or its absolute directory resolved against the original ``settings_file``."""
+        folder = (settings_file.parent / Path(self.model).expanduser()).absolute()
+        return str(folder) if self.model and folder.is_dir() else self.model
+
+
+class Changes(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The git repository that shows what each release changed."""
+
+    repository: str
+    """The path of a git checkout, relative to the settings file."""
+
+    def beside(self, settings_file: Path) -> Path:
+        """Return the absolute path of the checkout, resolved against the original ``settings_file``."""
+        return (settings_file.parent / Path(self.repository).expanduser()).absolute()
+
+
+class Events(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The AWS targets to which the ledger's operations are published as events."""
+
+    stream: str = ""
+    """Name of a Kinesis stream."""
+    bus: str = ""
+    """Name of an EventBridge bus."""
+
+
+class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The contents of the settings file."""
+
+    fleet: str = ""
+    """Path of the fleet manifest, relative to this file. Empty if the fleet is defined inline."""
+    policy: str = ""
+    """Path of the policy file. Without it, the cautious default policy applies."""
+    automation: Automation | None = None
+    """The swarm's autonomy for each risk level, if no policy file is given."""
+    handover: Handover | None = None
+    """The escalation command or webhook, if no policy file is given."""
+    tell: Tell | None = None
+    """The notification channels and recipients. Notifications are updated as an incident changes."""
+    models: Models | None = None
+    """The LLMs that write answers and drafts. Without this section, no LLM is used."""
+    agents: int = 5
+    doors: Doors | None = None
+    prometheus: tuple[Server, ...] = ()
+    log: tuple[LogFile, ...] = ()
+    health: dict[str, HealthUrl] = {}
+    """By service: a URL that returns 200 while the service is healthy, or ``tcp://host:port``."""
+    promise: Promise | None = None
+    limit: tuple[Bound, ...] = ()
+    cloudwatch: cloudwatch_settings.Settings | None = None
+    resources: dict[str, Binding] = {}
+    """By service: the AWS or local resource that runs it. Services without one are only monitored."""
+    mirror: Mirror | None = None
+    events: Events | None = None
+    runbooks: Runbooks | None = None
+    mcp: dict[str, ForeignServer] = {}
+    """External MCP servers, and which of their tools may be called about an incident."""
+    alerts: Alerts = Alerts()
+    host: dict[str, HostName] = {}
+    """By service: the host name to send with its health check, if the URL has only an IP address."""
+    changes: Changes | None = None
+    environment: str | tuple[str, ...] = ()
+    """The environment that this instance monitors. Telemetry that names another one is left out."""
+
+    def __post_init__(self) -> None:
+        """Reject an empty environment name, and a health check whose address cannot be requested."""
+        for name in (self.environment,) if isinstance(self.environment, str) else self.environment:
+            if not any(map(str.isalnum, name)):
+                raise ValueError(f'environment: {name!r} is not a name. Use one like "production"')
+        for service, url in self.health.items():
+            _check_url(f"health of {service!r}", url)
+
+
+def read_settings(path: Path) -> tuple[Settings, Manifest, Rules]:
+    """Read a settings file, with the fleet and the policy that it contains or refers to.
+
+    Raises:
+        Malformed: A file is missing or invalid. The message gives the file, the location and the fix.
+    """
+    settings, manifest = _parse(path)
+    if manifest is None:
+        manifest = read_fleet(path.parent / settings.fleet)
+    try:
+        settings = _with_known_names(settings, manifest)
+        objection = _objection_to(settings, manifest)
+    except Malformed as error:
+        objection = str(error)
+    if objection:
+        raise Malformed(f"{path}: {objection}")
+    if settings.policy:
+        return settings, manifest, read_rules(path.parent / settings.policy)
+    automation, handover = settings.automation or Automation(), settings.handover or Handover()
+    return settings, manifest, Rules(automation=automation, handover=handover)
+
+
+def read_policy(path: Path) -> Rules:
+    """Read the policy rules from a policy file, or through a settings file.
+
+    Raises:
+        Malformed: The file is missing or invalid.
+    """
+    try:
+        keys = set(tables_in(path))
+    except (OSError, Malformed):
+        keys = set()
+    return read_settings(path)[2] if keys & {"fleet", "service"} else read_rules(path)
+
+
+def _parse(path: Path) -> tuple[Settings, Manifest | None]:
+    """Parse the settings file. Also return the fleet if it is defined inline."""
+    try:
+        found = tables_in(path)
+    except OSError as error:
+        raise Malformed(f"{path}: cannot read the settings: {error.strerror}") from None
+    try:
+        manifest, found = take_fleet(found, path.stem)
+        # Decode resources first, so that an error can list the fields of the resource's kind.
+        found["resources"] = read_resources(found.get("resources", {}))
+        return msgspec.convert(found, Settings), manifest
+    except Malformed as error:
+        raise Malformed(f"{path}: {error}") from None
+    except msgspec.ValidationError as error:
+        page = "telling" if "`$.tell" in str(error) else "operations"
+        raise Malformed(f"{path}: {error}; see docs/{page}.md for the form") from None
+
+
+def _with_known_names(settings: Settings, manifest: Manifest) -> Settings:
+    """Return ``settings`` with all service names spelled as in ``manifest``.
+
+    Raises:
+        Malformed: One table has two spellings of the same service.
+    """
+    names = Spellings((it.name, it.aliases) for it in manifest.service)
+
+    def known(text: str) -> str:
+        return names.match(text) or text
+
+    def by_service(table: str, found: dict[str, T]) -> dict[str, T]:
+        named = {known(name): value for name, value in found.items()}
+        if len(named) < len(found):
+            twice = next(it for it in found if known(it) != it)
+            raise Malformed(f"{twice!r} stands twice in [{table}], with two spellings; keep one")
+        return named
+
+    def row(found: R) -> R:
+        return msgspec.structs.replace(found, service=known(found.service))
+
+    def callers(binding: Binding) -> Binding:
+        """Normalize the caller names in a binding's runtime parameters."""
+        if not isinstance(binding, Turnable) or not binding.dial:
+            return binding
+        dials = (msgspec.structs.replace(it, caller=known(it.caller)) for it in binding.dial)
+        return msgspec.structs.replace(binding, dial=tuple(dials))
+
+    promise, cloudwatch = settings.promise, settings.cloudwatch
+    if promise is not None:
+        promise = row(promise)
+    if cloudwatch is not None:
+        cloudwatch = msgspec.structs.replace(
+            cloudwatch,
+            metric=tuple(map(row, cloudwatch.metric)),
+            log=tuple(map(row, cloudwatch.log)),
+        )
+    return msgspec.structs.replace(
+        settings,
+        health=by_service("health", settings.health),
+        host=by_service("host", settings.host),
+        resources={
+            name: callers(it) for name, it in by_service("resources", settings.resources).items()
+        },
+        log=tuple(map(row, settings.log)),
+        limit=tuple(map(row, settings.limit)),
+        promise=promise,
+        cloudwatch=cloudwatch,
+    )
+
+
+def _objection_to(settings: Settings, manifest: Manifest) -> str:
+    named = [
+        *settings.resources,
+        *settings.health,
+        *settings.host,
+        *(log.service for log in settings.log),
+        *([settings.promise.service] if settings.promise and settings.promise.service else []),
+        *(bound.service for bound in settings.limit),
+        *(m.service for m in (settings.cloudwatch.metric if settings.cloudwatch else ())),
+    ]
+    known, callers = {it.name for it in manifest.service}, {it.caller for it in manifest.call}
+    for service in named:
+        if service not in known:
+            where = settings.fleet or "any [[service]]"
+            return f"service {service!r} is not in {where}; add it there or remove it"
+    for table in ("automation", "handover") if settings.policy else ():
+        if getattr(settings, table) is not None:
+            return f"[{table}] stands here and in {settings.policy}; remove one of the two"
+    if settings.promise is not None and settings.promise.query and not settings.prometheus:
+        return "promise: a query needs a Prometheus server to ask; add [[prometheus]]"
+    for service, binding in on_this_machine(settings.resources).items():
+        commands = dict(binding.commands) if isinstance(binding, Command) else {}
+        for dial in binding.dial:
+            commands |= {f"dial {dial.title}: {it}": argv for it, argv in dial.commands.items()}
+            if dial.caller and dial.caller not in callers:
+                return f"resources.{service}: dial {dial.title}: nobody of that name calls anything"
+        for field, argv in commands.items():
+            objection = objection_to(argv) if argv else ""
+            if objection:
+                return f"resources.{service}: {field}: {objection}"
+    return ""
+
+
+def prepare(settings_file: Path, paths: RunPaths) -> Settings:
+    """Copy the settings, manifest and policy into the data directory, where all processes read them.
+
+    An existing instance keeps the manifest that its genesis pins and the policy that is in effect.
+
+    Raises:
+        Malformed: A file is missing or invalid.
+    """
+    settings, manifest, rules = read_settings(settings_file)
+    if not paths.genesis.exists():
+        replace_file(paths.manifest, manifest_text(with_bindings(manifest, settings)))
+        write_rules(rules, paths.policy)
+    # Copy the settings after the manifest, which readers need to resolve the names in them.
+    shutil.copyfile(settings_file, paths.settings)
+    replace_file(paths.settings_place, f"{settings_file.resolve()}\n")
+    paths.runbooks.unlink(missing_ok=True)
+    if settings.runbooks is not None:
+        # Store absolute paths, because the copy of the settings is in another directory.
+        places = (
+            settings.runbooks.beside(settings_file),
+            settings.runbooks.model_beside(settings_file),
+        )
+        replace_file(paths.runbooks, f"{places[0]}\n{places[1]}\n")
+    return settings
+
+
+def repository_of(settings: Settings | None, paths: RunPaths) -> Path | None:
+    """Return the git checkout that the instance's settings refer to, or None if there is none."""
+    if settings is None or settings.changes is None:
+        return None
+    try:
+        place = paths.settings_place.read_text(encoding="utf-8").strip()
+    except (OSError, UnicodeDecodeError):
+        place = str(paths.settings)
+    return settings.changes.beside(Path(place))
+
+
+def bound_in(settings: Settings | None) -> dict[str, str]:
+    """Return the digest of each service's resource binding in ``settings``, including its commands."""
+    found = settings.resources if settings is not None else {}
+    return {name: _digest_of_binding(binding) for name, binding in found.items()}
+
+
+def _digest_of_binding(binding: Binding) -> str:
+    # Omit empty fields, so that a field added in a later release does not change the digest.
+    fields = {key: value for key, value in fields_of(binding).items() if value}
+    return digest_of("bound", encode(fields)).hex()[:32]
+
+
+def unordered(manifest: Manifest, settings: Settings | None) -> list[str]:
+    """Return the services whose binding in ``settings`` differs from the pinned one. No action runs on them."""
+    bound = bound_in(settings)
+    here = (it for it in manifest.service if it.bound and not it.place)
+    return [it.name for it in here if it.bound != bound.get(it.name, "")]
+
+
+def with_bindings(manifest: Manifest, settings: Settings) -> Manifest:
+    """Return ``manifest`` with each service's binding digest pinned, so that only operators can change it."""
+    bound = bound_in(settings)
+    services = tuple(
+        msgspec.structs.replace(spec, bound=bound.get(spec.name, "")) for spec in manifest.service
+    )
+    return msgspec.structs.replace(manifest, service=services)
+
+
+def settings_of(paths: RunPaths) -> Settings | None:
+    """Read the settings in the data directory. Return None for the demo, which has none.
+
+    Raises:
+        Malformed: The file is invalid.
+    """
+    if not paths.settings.exists():
+        return None
+    settings, manifest = _parse(paths.settings)
+    # Prefer the inline fleet, because the fleet may have changed since bootstrap.
+    return _with_known_names(settings, manifest or read_manifest(paths.manifest))

@@ -1,0 +1,44 @@
+"""Detection of changes to an instance's settings, so that telemetry sources can be reloaded at run time."""
+
+import asyncio
+from collections.abc import Callable
+
+import structlog
+
+from engine.config.loader import Settings, settings_of
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+
+LOOK_EVERY_S = 2.0
+
+log = structlog.get_logger()
+
+
+async def heed_settings(
+    paths: RunPaths, known: Callable[[], Settings | None], changed: asyncio.Event
+) -> None:
+    """Set ``changed`` whenever the settings on disk differ from ``known``. Return at once for the demo.
+
+    It watches the file with the settings' original path, which is written after the settings, so
+    they are complete by then.
+    """
+    seen = (0, 0)  # Force a first check: the settings may have changed since they were read.
+    while known() is not None:
+        await asyncio.sleep(LOOK_EVERY_S)
+        stamp = _stamp(paths)
+        if stamp == seen:
+            continue
+        seen = stamp
+        try:
+            if settings_of(paths) != known():
+                changed.set()
+        except (Malformed, OSError) as error:
+            log.warning("settings_unreadable", why=str(error), remedy="main.py fleet set FILE")
+
+
+def _stamp(paths: RunPaths) -> tuple[int, int]:
+    try:
+        found = paths.settings_place.stat()
+    except OSError:
+        return 0, 0
+    return found.st_ino, found.st_mtime_ns

@@ -1,0 +1,249 @@
+"""Parsing of a fleet that is defined inline in the settings file, with the user's own service names.
+
+A ``[[service]]`` table fully describes one service. In addition to the manifest fields, it has the
+service's telemetry (``health``, ``log``), what runs it (``resource``), its runtime parameters
+(``dial``) and its dependencies (``calls``).
+"""
+
+import hashlib
+import json
+import re
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from engine.consensus.cluster.fleet_manifest import (
+    _PATTERN,
+    MAX_SERVICES,
+    Manifest,
+    _misnamed,
+    _name_for,
+    _objection_to,
+    read_manifest,
+)
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import tables_in
+from engine.telemetry.service_names import ServiceNames
+
+__all__ = [
+    "Spellings",
+    "internal_name",
+    "manifest_text",
+    "read_fleet",
+    "take_fleet",
+    "toml",
+]
+
+FLEET = ("name", "earns_trust", "objective", "service", "call")
+"""The manifest keys that a settings file may contain instead of referring to a manifest file."""
+SUBJECT = "customers"
+PROMISED_MS = 1_000
+OBJECTIVE = {
+    "subject": SUBJECT,
+    "availability_permille": 990,
+    "latency_ms": PROMISED_MS,
+    "hold_ms": 5_000,
+}
+"""The default SLO: 99 % of requests succeed within one second."""
+Tables = dict[str, Any]
+
+
+def internal_name(written: str) -> str:
+    """Return the normalized service name that is used in incident keys, files and messages.
+
+    ``OrderService`` becomes ``order-service``. A name without any Latin letter or digit gets a
+    stable generated name.
+    """
+    if re.match(_PATTERN, written):
+        return written
+    digest = hashlib.sha256(written.encode("utf-8", "surrogatepass")).hexdigest()
+    return _name_for(written) or f"service-{digest[:6]}"
+
+
+def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Tables]:
+    """Split the parsed settings ``found`` into the inline fleet and the remaining settings.
+
+    The fleet is None if the settings refer to a manifest file instead.
+
+    Raises:
+        Malformed: The settings have both an inline fleet and a manifest file, neither, or an invalid fleet.
+    """
+    here = [key for key in FLEET if key in found]
+    if "fleet" in found:
+        if here:
+            raise Malformed(f"fleet names a file, and {here[0]!r} stands here too; remove one")
+        return None, found
+    if "service" not in found:
+        raise Malformed(
+            "there is no service; write [[service]] with a name, or run: main.py connect"
+        )
+    rest = {key: value for key, value in found.items() if key not in FLEET}
+    rows = [_table(f"service {place}", row) for place, row in enumerate(_list(found, "service"), 1)]
+    if len(rows) > MAX_SERVICES:
+        raise Malformed(f"{len(rows)} services are listed; a fleet has 1 to {MAX_SERVICES}")
+    calls = [_table(f"call {place}", row) for place, row in enumerate(_list(found, "call"), 1)]
+    for place, row in enumerate(rows, 1):
+        name = row.get("name")
+        if not isinstance(name, str) or not name.strip():
+            raise Malformed(f'service {place} has no name; write name = "orders" as you call it')
+        calls += _calls_of(name, row.pop("calls", []))
+        _put(rest, "resources", name, _with_dials(name, row))
+        _put(rest, "health", name, row.pop("health", None))
+        _put(rest, "host", name, row.pop("host", None))
+        log = row.pop("log", None)
+        if log is not None:
+            table = {"path": log, "format": "plain"} if isinstance(log, str) else _table("log", log)
+            rest["log"] = [*_list(rest, "log"), {**table, "service": name}]
+    return _manifest(found, rows, calls, default_name), rest
+
+
+def _with_dials(service: str, row: Tables) -> object:
+    """Remove a service's resource and runtime parameters from ``row``, and return them as one table."""
+    resource, dials = row.pop("resource", None), row.pop("dial", None)
+    if dials is None:
+        return resource
+    if resource is None:
+        raise Malformed(
+            f"service {service!r} has a dial and no resource beside it; write both there, "
+            f"or both below [resources.{service}]"
+        )
+    return {**_table("resource", resource), "dial": dials}
+
+
+def _calls_of(caller: str, callees: object) -> list[Tables]:
+    """Convert ``calls`` to call tables. It is ``[NAME]``, or ``{ NAME = HOW }`` with how each was found."""
+    if isinstance(callees, dict):
+        return [{"caller": caller, "callee": it, "known_by": how} for it, how in callees.items()]
+    if not isinstance(callees, list):
+        raise Malformed('calls is no list; write calls = ["NAME"]')
+    return [{"caller": caller, "callee": it} for it in callees]
+
+
+class Spellings(ServiceNames):
+    """Finds a fleet's services by any spelling of their names and aliases."""
+
+    def __init__(self, services: Iterable[tuple[str, Iterable[str]]]) -> None:
+        """Index ``services``, given as (name, aliases) pairs."""
+        known = {name: tuple(aliases) for name, aliases in services}
+        super().__init__(known, known.items())
+
+
+def read_fleet(path: Path) -> Manifest:
+    """Read a manifest file, normalizing any names that are not in the internal form.
+
+    Raises:
+        Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
+    """
+    found: Tables = {}
+    with suppress(OSError, Malformed):
+        found = tables_in(path)
+    if not _misnamed(found):
+        return read_manifest(path)
+    try:
+        manifest, rest = take_fleet(found, path.stem)
+    except Malformed as error:
+        raise Malformed(f"{path}: {error}") from None
+    if manifest is None or rest:
+        raise Malformed(
+            f"{path}: a manifest has {', '.join(FLEET)} alone; remove {next(iter(rest))!r}"
+        )
+    return manifest
+
+
+def _manifest(found: Tables, rows: list[Tables], calls: list[Tables], name: str) -> Manifest:
+    services = [{"kind": "http", "release": "1", **_named(row)} for row in rows]
+    spellings = Spellings((it["name"], it["aliases"]) for it in services)
+
+    def known(text: object) -> object:
+        return (isinstance(text, str) and spellings.match(text)) or _internal(text)
+
+    edges = [{**it, **{end: known(it.get(end)) for end in ("caller", "callee")}} for it in calls]
+    objective = {**OBJECTIVE, **_table("objective", found.get("objective", {}))}
+    tables = {
+        "name": _internal(found.get("name", name)),
+        "earns_trust": found.get("earns_trust", False),
+        "objective": {**objective, "subject": _internal(objective["subject"])},
+        "service": services,
+        "call": edges,
+    }
+    try:
+        manifest = msgspec.convert(tables, Manifest)
+    except msgspec.ValidationError as error:
+        raise Malformed(f"{error}; see docs/operations.md for the form") from None
+    objection = _objection_to(manifest)
+    if objection:
+        raise Malformed(objection)
+    return manifest
+
+
+def _named(row: Tables) -> Tables:
+    """Return ``row`` with its name normalized, and the original spelling added as an alias."""
+    written, aliases = row["name"], _list(row, "aliases")
+    name = internal_name(written)
+    if written != name and written not in aliases:
+        aliases = [written, *aliases]
+    return {**row, "name": name, "aliases": aliases}
+
+
+def _internal(name: object) -> object:
+    return internal_name(name) if isinstance(name, str) and name.strip() else name
+
+
+def _put(rest: Tables, table: str, service: str, value: object) -> None:
+    """Add ``value`` to ``[table]`` under the key ``service``, as if the user had written it there."""
+    if value is None:
+        return
+    there = _table(table, rest.get(table, {}))
+    if service in there:
+        raise Malformed(
+            f"{table} of {service!r} stands in its [[service]] and in [{table}]; keep one"
+        )
+    rest[table] = {**there, service: value}
+
+
+def _list(found: Mapping[str, Any], key: str) -> list[Any]:
+    value = found.get(key, [])
+    if not isinstance(value, list):
+        form = 'aliases = ["NAME"]' if key == "aliases" else f"[[{key}]]"
+        raise Malformed(f"{key} is no list; write {form}")
+    return value
+
+
+def _table(place: str, value: object) -> Tables:
+    if not isinstance(value, dict):
+        raise Malformed(f"{place} is no table; see docs/operations.md for the form")
+    return dict(value)
+
+
+def manifest_text(manifest: Manifest) -> str:
+    """Return ``manifest`` as TOML that ``read_manifest`` reads back as the same value."""
+    found: Tables = msgspec.to_builtins(manifest)
+    lines = _pairs(
+        {key: it for key, it in found.items() if not isinstance(it, dict | list | tuple)}
+    )
+    lines += ["", "[objective]", *_pairs(found["objective"])]
+    for table in ("service", "call"):
+        for row in found.get(table, ()):
+            lines += ["", f"[[{table}]]", *_pairs(row)]
+    return "\n".join([*lines, ""])
+
+
+def _pairs(table: Tables) -> list[str]:
+    return [f"{key} = {toml(it)}" for key, it in table.items() if it is not None]
+
+
+def _key(name: str) -> str:
+    return name if re.fullmatch(r"[A-Za-z0-9_-]+", name) else toml(name)
+
+
+def toml(value: object) -> str:
+    """Format a string, number, list or table as an inline TOML value."""
+    if isinstance(value, Mapping):
+        return f"{{ {', '.join(f'{_key(key)} = {toml(it)}' for key, it in value.items())} }}"
+    if isinstance(value, list | tuple):
+        return f"[{', '.join(map(toml, value))}]"
+    # The syntax is that of JSON, except that TOML requires DEL to be escaped.
+    return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")

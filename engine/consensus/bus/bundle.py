@@ -1,0 +1,71 @@
+"""Bundling of the payloads of one event loop iteration into few bus messages. No I/O.
+
+A replica with eight batches in flight sends several payloads to the same peers in one iteration,
+and the client's cost per message exceeds its cost for the bytes. Order is preserved within a
+subject. Incoming bundles are untrusted, and are limited in bytes and in payloads.
+"""
+
+from collections.abc import Iterator
+from typing import Annotated
+
+import msgspec
+
+from engine.core.codec import Malformed, encode
+
+MOST_BYTES = 64 << 10
+"""Maximum total size of the payloads in one bundle. A larger payload is sent alone."""
+MOST_PAYLOADS = 256
+
+_decoder = msgspec.msgpack.Decoder(
+    Annotated[tuple[bytes, ...], msgspec.Meta(max_length=MOST_PAYLOADS)]
+)
+
+
+class Bundles:
+    """Payloads, by subject, that are queued until the end of the event loop iteration."""
+
+    def __init__(self, most_bytes: int) -> None:
+        """Queue at most ``most_bytes`` bytes."""
+        self._most_bytes = most_bytes
+        self._bytes = 0
+        self._waiting: dict[str, list[bytes]] = {}
+
+    def put(self, subject: str, payload: bytes) -> bool:
+        """Queue a payload. Return False if the queue is full."""
+        if self._bytes + len(payload) > self._most_bytes:
+            return False
+        self._bytes += len(payload)
+        waiting = self._waiting.get(subject)
+        if waiting is None:
+            self._waiting[subject] = [payload]
+        else:
+            waiting.append(payload)
+        return True
+
+    def take(self) -> Iterator[tuple[str, int, bytes]]:
+        """Empty the queue, yielding the subject, payload count and encoded bundle of each message."""
+        waiting, self._waiting, self._bytes = self._waiting, {}, 0
+        for subject, payloads in waiting.items():
+            first = size = 0
+            for place, payload in enumerate(payloads):
+                size += len(payload)
+                if place > first and (size > MOST_BYTES or place - first == MOST_PAYLOADS):
+                    yield subject, place - first, encode(payloads[first:place])
+                    first, size = place, len(payload)
+            yield subject, len(payloads) - first, encode(payloads[first:])
+
+    def __bool__(self) -> bool:
+        return bool(self._waiting)
+
+
+def unbundled(data: bytes) -> tuple[bytes, ...]:
+    """Return the payloads of one bundle, in order.
+
+    Raises:
+        Malformed: The data is not a bundle, or has more than ``MOST_PAYLOADS`` payloads.
+    """
+    try:
+        payloads: tuple[bytes, ...] = _decoder.decode(data)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise Malformed(f"no bundle: {error}") from None
+    return payloads

@@ -1,0 +1,163 @@
+"""Risk, undo and blast radius of the actions in the catalogue. No I/O.
+
+Only actions in the catalogue can be executed. A plan's risk, undo and blast radius are computed
+from its actions and the manifest, not chosen by the proposer. ``objection_to`` rejects a plan that
+states other values.
+"""
+
+from typing import assert_never
+
+from engine.consensus.cluster.catalogues import NEWEST, RULES, Catalogue, Rule
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import (
+    MAX_ITEMS,
+    Adjust,
+    Deploy,
+    Digest,
+    EndSession,
+    FlushCache,
+    Hypothesis,
+    Knob,
+    Plan,
+    Reach,
+    Repair,
+    RestartService,
+    Risk,
+    RollBack,
+    ServiceName,
+)
+
+__all__ = ["MAX_ACTIONS_PER_PLAN", "RULES", "Rule", "catalogue_digest", "objection_to", "plan"]
+
+MAX_ACTIONS_PER_PLAN = NEWEST.most_actions
+FIRST_NAMED = 16
+"""Number of services that a plan lists by name when its blast radius is too large to list."""
+LONGEST_LAPSE_S = 3_600
+"""Maximum lifetime of a change that reverts automatically, such as load shedding."""
+
+
+_RANK = {Risk.LOW: 0, Risk.MEDIUM: 1, Risk.HIGH: 2}
+
+
+def catalogue_digest() -> Digest:
+    """Return the digest of the newest catalogue, which the genesis of a new cluster pins."""
+    return NEWEST.digest
+
+
+def tag_of(action: Repair) -> str:
+    """Return the action's name in the catalogue: its wire tag, or the parameter that it adjusts."""
+    return str(action.knob if isinstance(action, Adjust) else action.__struct_config__.tag)
+
+
+def rule_of(action: Repair, catalogue: Catalogue = NEWEST) -> Rule | None:
+    """Return the catalogue's rule for ``action``, or None if the catalogue lacks that action."""
+    return catalogue.rule(tag_of(action))
+
+
+def risk_of(actions: tuple[Repair, ...], manifest: Manifest, catalogue: Catalogue = NEWEST) -> Risk:
+    """Return the highest risk among ``actions``. Changing several services is always high risk."""
+    if len({action.service for action in actions}) > 1:
+        return Risk.HIGH
+    risks = [_risk_of_one(action, manifest, catalogue) for action in actions]
+    return max(risks, key=_RANK.__getitem__, default=Risk.LOW)
+
+
+def _risk_of_one(action: Repair, manifest: Manifest, catalogue: Catalogue) -> Risk:
+    rule, spec = rule_of(action, catalogue), manifest.spec(action.service)
+    if rule is None:
+        return Risk.HIGH
+    return rule.risk_if_stateful if spec is None or spec.stateful else rule.risk
+
+
+def undo_of(actions: tuple[Repair, ...]) -> tuple[Repair, ...]:
+    """Return the actions that undo ``actions``, in reverse order. Actions without an undo are skipped."""
+    undo: list[Repair] = []
+    for action in reversed(actions):
+        match action:
+            case RollBack():
+                undo.append(Deploy(action.service, action.generation.release))
+            case Adjust(service, knob, old, new, about):
+                undo.append(Adjust(service, knob, new, old, about))
+            case RestartService() | Deploy() | EndSession() | FlushCache():
+                pass
+            case _:
+                assert_never(action)
+    return tuple(undo)
+
+
+def blast_radius_of(
+    actions: tuple[Repair, ...], manifest: Manifest
+) -> tuple[ServiceName, ...] | Reach:
+    """Return the target services and all their direct and indirect callers, in manifest order.
+
+    If there are too many for a list, return only the targets and their nearest callers, with a
+    count of the rest.
+    """
+    nearest = dict.fromkeys(action.service for action in actions)
+    for action in actions:
+        nearest.update(dict.fromkeys(manifest.callers_of(action.service)))
+    if len(nearest) > MAX_ITEMS:
+        return Reach(tuple(nearest)[:FIRST_NAMED], len(nearest) - FIRST_NAMED)
+    return tuple(service.name for service in manifest.service if service.name in nearest)
+
+
+def plan(
+    actions: tuple[Repair, ...],
+    hypothesis: Hypothesis,
+    manifest: Manifest,
+    not_after_ms: int,
+    catalogue: Catalogue = NEWEST,
+) -> Plan:
+    """Build a plan, computing its undo, risk and blast radius from the catalogue and the manifest."""
+    return Plan(
+        actions=actions,
+        undo=undo_of(actions),
+        hypothesis=hypothesis,
+        blast_radius=blast_radius_of(actions, manifest),
+        risk=risk_of(actions, manifest, catalogue),
+        not_after_ms=not_after_ms,
+    )
+
+
+def _turns(action: Adjust) -> bool:
+    """Check that the action changes the value and that any automatic revert is within the time limit."""
+    if not action.old or not action.new or action.old == action.new:
+        return False
+    least = 1 if action.knob is Knob.ADMITTED else 0
+    return least <= action.lapses_s <= LONGEST_LAPSE_S
+
+
+def objection_to(proposed: Plan, manifest: Manifest, catalogue: Catalogue = NEWEST) -> str:
+    """Return why the catalogue rejects a plan, or an empty string if the plan is valid.
+
+    Every agent and the actuator run these same checks.
+    """
+    if not 1 <= len(proposed.actions) <= catalogue.most_actions:
+        return f"has {len(proposed.actions)} actions, not 1 to {catalogue.most_actions}"
+    for action in proposed.actions:
+        spec = manifest.spec(action.service)
+        if spec is None:
+            return "acts on a service that is not in the manifest"
+        rule = rule_of(action, catalogue)
+        if rule is None:
+            return f"would {tag_of(action)}, which the catalogue in force does not have"
+        if not rule.proposable:
+            return f"would {tag_of(action)}, which may only undo something"
+        if isinstance(action, RollBack) and (
+            spec.kind != "http" or action.to_release == action.generation.release
+        ):
+            return "rolls back to where it is, or a service that has no releases of ours"
+        if isinstance(action, Adjust) and not _turns(action):
+            return "turns something to where it is, or for a time that is none"
+    expected = plan(
+        proposed.actions, proposed.hypothesis, manifest, proposed.not_after_ms, catalogue
+    )
+    if proposed.undo != expected.undo:
+        return "has another undo than the catalogue declares"
+    if proposed.risk is not expected.risk:
+        return "has another risk than the catalogue says"
+    if proposed.blast_radius != expected.blast_radius:
+        return "has another blast radius than the call graph says"
+    if proposed.hypothesis.service not in {action.service for action in proposed.actions}:
+        return "does not act on the service that it suspects"
+    return ""

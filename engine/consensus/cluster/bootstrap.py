@@ -1,0 +1,262 @@
+"""Cluster bootstrap: every process generates its own key, and the genesis lists all public keys.
+
+Each process writes its public key to a small file, from which the genesis is built. Afterwards
+every process checks that its files match the digests in the genesis, and refuses to start if they
+do not.
+"""
+
+import asyncio
+import os
+import stat
+from collections.abc import Sequence
+from pathlib import Path
+
+import platformdirs
+import structlog
+
+from engine.consensus.cluster import genesis as genesis_file
+from engine.consensus.cluster.action_catalogue import catalogue_digest
+from engine.consensus.cluster.catalogues import founding_catalogue
+from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
+from engine.consensus.cluster.genesis import (
+    ACTUATOR,
+    PROBE,
+    Genesis,
+    Member,
+)
+from engine.consensus.cluster.policy import Rules, read_rules
+from engine.consensus.cluster.quorum import too_many
+from engine.core.codec import Malformed
+from engine.core.io.files import replace_file
+from engine.core.paths import RunPaths
+from engine.core.signing import Signer
+from engine.core.types import AgentId, AuthorId, Role
+
+WAIT_S = 30.0
+"""How long to wait for another process's key before reporting that process as broken."""
+APART_WAIT_S = 900.0
+"""How long to wait for keys when each process has its own machine, which must boot and install first."""
+TELL_EVERY_S = 10.0
+"""Interval between log messages about the files that are still missing."""
+
+log = structlog.get_logger()
+
+
+def swarm_of(size: int) -> list[tuple[AgentId, Role]]:
+    """Return the IDs and roles of ``size`` agents, cycling through the five roles.
+
+    Raises:
+        ValueError: ``size`` is not a positive multiple of five, or is too large for consensus.
+    """
+    objection = too_many(size)
+    if objection:
+        raise ValueError(objection)
+    roles = list(Role)
+    if size < len(roles) or size % len(roles):
+        raise ValueError(
+            f"{size} agents: a swarm has 5, 10, 15 … agents, one of each role at least"
+        )
+    return [
+        (AgentId(AuthorId(f"{roles[i % len(roles)]}-{i // len(roles) + 1}")), roles[i % len(roles)])
+        for i in range(size)
+    ]
+
+
+def wait_s(paths: RunPaths) -> float:
+    """Return how long the processes of this instance wait for each other's files."""
+    return WAIT_S if paths.apart is None else APART_WAIT_S
+
+
+def publish_key(paths: RunPaths, author: AuthorId, signer: Signer) -> None:
+    """Write the public key of ``signer`` to the file that bootstrap reads for ``author``."""
+    publish_half(paths, author, signer.public_key)
+
+
+def publish_half(paths: RunPaths, author: AuthorId, public_key: bytes) -> None:
+    """Write ``public_key`` to the file of ``author``, whose private key may be on another machine."""
+    replace_file(paths.public_key(author), public_key.hex() + "\n")
+
+
+async def introduce(paths: RunPaths, author: AuthorId, signer: Signer) -> None:
+    """Publish the public key of ``author``, unless the cluster is already bootstrapped.
+
+    Raises:
+        Malformed: The directory for public keys did not appear in time.
+    """
+    if not paths.genesis.exists():
+        await appearances([paths.public_keys], wait_s(paths))
+        publish_key(paths, author, signer)
+
+
+async def appearance(path: Path) -> None:
+    """Wait until another process has created ``path``. The caller must set a timeout."""
+    # Poll, because another process creates the file and there is no event to wait for.
+    while not path.exists():  # noqa: ASYNC110
+        await asyncio.sleep(0.02)
+
+
+async def appearances(wanted: Sequence[Path], within_s: float) -> None:
+    """Wait until all files in ``wanted`` exist, and periodically log which are missing.
+
+    Raises:
+        Malformed: Some files did not appear in time. The message lists them.
+    """
+    deadline = asyncio.get_running_loop().time() + within_s
+    while missing := [path for path in wanted if not path.exists()]:
+        left_s = deadline - asyncio.get_running_loop().time()
+        if left_s <= 0:
+            names = ", ".join(path.name for path in missing)
+            raise Malformed(
+                f"{missing[0].parent}: {names} did not come within {within_s:.0f} s; see the log of "
+                "whose it is"
+            )
+        try:
+            async with asyncio.timeout(min(TELL_EVERY_S, left_s)):
+                await appearance(missing[0])
+        except TimeoutError:
+            log.info("waits_for", files=[path.name for path in missing], left_s=round(left_s))
+
+
+def _public_key(paths: RunPaths, author: AuthorId) -> bytes:
+    path = paths.public_key(author)
+    try:
+        key = bytes.fromhex(path.read_text().strip())
+    except ValueError:
+        raise Malformed(f"{path}: no public key; remove it and start {author} anew") from None
+    if len(key) != 32:
+        raise Malformed(f"{path}: {len(key)} bytes are no public key (32 bytes)")
+    return key
+
+
+async def found(
+    paths: RunPaths, name: str, size: int, operators: list[AuthorId], *, with_probe: bool
+) -> Genesis:
+    """Wait for all public keys, then write and return the genesis of a new cluster.
+
+    Raises:
+        Malformed: A key or a file is invalid, or a key did not appear in time.
+    """
+    manifest, rules = read_manifest(paths.manifest), read_rules(paths.policy)
+    agents = swarm_of(size)
+    authors = [*(AuthorId(agent) for agent, _ in agents), *operators, ACTUATOR]
+    if with_probe:
+        authors.append(PROBE)
+    await appearances([paths.public_key(author) for author in authors], wait_s(paths))
+    keys = {author: _public_key(paths, author) for author in authors}
+    genesis = Genesis(
+        name=name,
+        nonce=os.urandom(32),
+        epoch=0,
+        n=size,
+        f=(size - 1) // 3,
+        agents=tuple(Member(agent, role, keys[AuthorId(agent)]) for agent, role in agents),
+        operators={operator: keys[operator] for operator in operators},
+        actuator=keys[ACTUATOR],
+        probe=keys.get(PROBE, b""),
+        policy=rules.digest,
+        catalogue=catalogue_digest(),
+        manifest=manifest.digest,
+    )
+    objection = genesis_file.objection_to(genesis)
+    if objection:
+        # Every process would reject this genesis. Write nothing, so there is nothing to clean up.
+        raise Malformed(f"{paths.public_keys}: {objection}; start the run anew")
+    genesis_file.write(genesis, paths.genesis)
+    _pin(genesis)
+    return genesis
+
+
+def check_key(genesis: Genesis, author: AuthorId, signer: Signer, key_file: Path) -> None:
+    """Check that ``signer`` has the key that ``genesis`` lists for ``author``.
+
+    Raises:
+        Malformed: ``author`` is not in ``genesis``, or has a different key there.
+    """
+    pinned = genesis.author_keys().get(author)
+    if pinned is None:
+        raise Malformed(f"{key_file}: {author} is nobody in cluster {genesis.name}")
+    if pinned != signer.public_key:
+        raise Malformed(f"{key_file}: not the key of {author} that the genesis pins; put it back")
+
+
+def trust_folder() -> Path:
+    """Return the directory that holds a trusted copy of each genesis created on this machine."""
+    return platformdirs.user_state_path("incident-commander") / "trust"
+
+
+def _pin(genesis: Genesis) -> None:
+    folder = trust_folder()
+    folder.mkdir(parents=True, exist_ok=True)
+    genesis_file.write(genesis, folder / f"{genesis.cluster.hex()}.json")
+
+
+async def constitution(paths: RunPaths) -> tuple[Genesis, Rules, Manifest]:
+    """Wait for the genesis, and return it with the policy rules and the manifest that it pins.
+
+    Raises:
+        Malformed: A file does not match its digest in the genesis, or the genesis did not appear in time.
+    """
+    await appearances([paths.genesis], wait_s(paths))
+    _keep_to_first(paths)
+    checked = check_constitution(paths.genesis, paths.policy, paths.manifest)
+    if paths.apart is not None:
+        # Readers of the ledger in that directory need these files next to it.
+        for file in (paths.policy, paths.manifest):
+            if not (kept := paths.apart / file.name).exists():
+                replace_file(kept, file.read_bytes())
+    return checked
+
+
+def _keep_to_first(paths: RunPaths) -> None:
+    """Keep a copy of the first genesis seen, if other users or machines can write to the data directory.
+
+    Raises:
+        Malformed: The genesis has changed since the copy was made.
+    """
+    own = paths.apart or (paths.actuator if _is_others(paths.root) else None)
+    if own is None:
+        return
+    genesis, kept = genesis_file.read(paths.genesis), own / "genesis.json"
+    if not kept.exists():
+        genesis_file.write(genesis, kept)
+        if paths.apart is None:
+            _pin(
+                genesis
+            )  # Bootstrap ran as another user and pinned it in that user's state directory.
+    elif genesis_file.read(kept) != genesis:
+        raise Malformed(f"{paths.genesis}: not the one that {kept} keeps; put the original back")
+
+
+def _is_others(folder: Path) -> bool:
+    """Check whether we own ``folder`` and its group may write to it."""
+    found = folder.stat()
+    return found.st_uid == os.geteuid() and bool(found.st_mode & stat.S_IWGRP)
+
+
+def check_constitution(
+    genesis_path: Path, policy_path: Path, manifest_path: Path
+) -> tuple[Genesis, Rules, Manifest]:
+    """Read the genesis, policy and manifest, and check the latter two against the genesis.
+
+    Raises:
+        Malformed: A file is missing, invalid, or does not match its digest in the genesis.
+    """
+    genesis = genesis_file.read(genesis_path)
+    return genesis, *check_pins(genesis, policy_path, manifest_path)
+
+
+def check_pins(genesis: Genesis, policy_path: Path, manifest_path: Path) -> tuple[Rules, Manifest]:
+    """Read the policy rules and the manifest, and check them against the digests in ``genesis``.
+
+    Raises:
+        Malformed: A file is missing, invalid or does not match, or a newer release bootstrapped the cluster.
+    """
+    rules, manifest = read_rules(policy_path), read_manifest(manifest_path)
+    fold = founding_catalogue(genesis.catalogue).fold
+    for path, found_digest, pinned in (
+        (policy_path, rules.digest, genesis.policy),
+        (manifest_path, manifest.digest_in(fold), genesis.manifest),
+    ):
+        if found_digest != pinned:
+            raise Malformed(f"{path}: not what the genesis pins; put the original back")
+    return rules, manifest

@@ -1,0 +1,130 @@
+"""Action catalogues: the allowed actions and the format version of the state machine. No I/O.
+
+A cluster is bootstrapped with one of these catalogues, and its genesis pins the digest. It keeps
+that catalogue until an operator applies another one with ``Upgraded`` (``docs/adr/0004``). A log is
+therefore always replayed under the rules that were in effect when it was written.
+"""
+
+import msgspec
+
+from engine.core.codec import Malformed, decode, digest_of, encode
+from engine.core.types import Digest, Risk
+
+
+class Rule(msgspec.Struct, frozen=True):
+    """The risk and the undo of one kind of action."""
+
+    action: str
+    risk: Risk
+    risk_if_stateful: Risk
+    undo: str
+    """The name of the action that undoes this one, or explicitly ``none``."""
+    proposable: bool
+    """Whether a plan may propose this action. ``deploy`` is allowed only as an undo."""
+
+
+class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """The actions that plans may contain, and the format version of the state machine."""
+
+    fold: int
+    """The format version.
+
+    1: the rules of the first release. 2: fleet, catalogue and operators can change at run time. 3:
+    an incident ends when the evidence that opened it clears; adds nodes and service lifecycle
+    events. 4: the ledger records when agents observed an incident (``docs/adr/0007``).
+    """
+    rules: tuple[Rule, ...]
+    most_actions: int = 4
+    """Maximum number of actions in one plan."""
+
+    @property
+    def digest(self) -> Digest:
+        """The digest that a genesis or an epoch configuration pins."""
+        if self.fold == 1:
+            return digest_of("catalogue", encode(self.rules), self.most_actions.to_bytes(2, "big"))
+        return digest_of("catalogue", encode(self))
+
+    def rule(self, action: str) -> Rule | None:
+        """Return the rule for the action with this name, or None if there is none."""
+        return next((rule for rule in self.rules if rule.action == action), None)
+
+
+RULES: tuple[Rule, ...] = (
+    # At worst a stateless service loses its in-flight requests, which are already failing.
+    Rule("restart-service", Risk.LOW, Risk.HIGH, undo="none", proposable=True),
+    # A rollback is reversible, but it changes behaviour for all callers.
+    Rule("roll-back", Risk.MEDIUM, Risk.HIGH, undo="deploy", proposable=True),
+    Rule("deploy", Risk.MEDIUM, Risk.HIGH, undo="none", proposable=False),
+)
+
+TURNED: tuple[Rule, ...] = (
+    # Restores the last good configuration, so it has the same risk as a rollback.
+    Rule("settings", Risk.MEDIUM, Risk.HIGH, undo="settings", proposable=True),
+    Rule("replicas", Risk.LOW, Risk.HIGH, undo="replicas", proposable=True),
+    Rule("route", Risk.MEDIUM, Risk.HIGH, undo="route", proposable=True),
+    # Enlarging a cache loses no data.
+    Rule("cache-mb", Risk.LOW, Risk.MEDIUM, undo="cache-mb", proposable=True),
+    Rule("retries", Risk.LOW, Risk.MEDIUM, undo="retries", proposable=True),
+    # Load shedding: some customers are rejected for a while so that the others are served.
+    Rule("admitted", Risk.MEDIUM, Risk.HIGH, undo="admitted", proposable=True),
+    Rule("instance", Risk.LOW, Risk.HIGH, undo="instance", proposable=True),
+    # One client's open transaction is rolled back, as if its connection had dropped.
+    Rule("end-session", Risk.MEDIUM, Risk.MEDIUM, undo="none", proposable=True),
+    # All cached data is lost, and all of it is requested again at once.
+    Rule("flush-cache", Risk.MEDIUM, Risk.HIGH, undo="none", proposable=True),
+)
+
+RELEASED = (
+    Catalogue(1, RULES),
+    Catalogue(2, RULES),
+    Catalogue(2, (*RULES, *TURNED)),
+    Catalogue(3, (*RULES, *TURNED)),
+    Catalogue(4, (*RULES, *TURNED)),
+)
+"""All catalogues that were ever released. Never change or remove one: clusters pin them."""
+FIRST, SECOND, NEWEST = RELEASED[0], RELEASED[2], RELEASED[-1]
+MAX_CATALOGUE_BYTES = 16 << 10
+
+
+def founding_catalogue(digest: bytes) -> Catalogue:
+    """Return the released catalogue with the digest that a genesis pins.
+
+    Raises:
+        Malformed: The cluster was bootstrapped by a newer release.
+    """
+    for catalogue in RELEASED:
+        if catalogue.digest == digest:
+            return catalogue
+    raise Malformed(
+        "founded by a later release, with repairs that this one does not know; use that release"
+    )
+
+
+def ordered_catalogue(data: bytes) -> Catalogue:
+    """Decode and validate a catalogue that an operator submitted.
+
+    Raises:
+        Malformed: The data is not a catalogue, or the catalogue is inconsistent.
+    """
+    if len(data) > MAX_CATALOGUE_BYTES:
+        raise Malformed(f"{len(data)} bytes; {MAX_CATALOGUE_BYTES} are allowed")
+    catalogue = decode(data, Catalogue)
+    names = [rule.action for rule in catalogue.rules]
+    if len(set(names)) != len(names) or not names:
+        raise Malformed("an action is listed twice, or none is")
+    if any(rule.undo not in {"none", *names} for rule in catalogue.rules):
+        raise Malformed("an action is undone by one that is not listed")
+    return catalogue
+
+
+def require_known(catalogue: Catalogue) -> None:
+    """Check that this release supports the catalogue's format version.
+
+    Raises:
+        Malformed: The format belongs to a newer release.
+    """
+    if not 1 <= catalogue.fold <= NEWEST.fold:
+        raise Malformed(
+            f"fold {catalogue.fold} is in force and this release knows {NEWEST.fold} at most; "
+            "start it anew with a later release, and it goes on where it is"
+        )

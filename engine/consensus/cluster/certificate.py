@@ -1,0 +1,62 @@
+"""Signing and verification of the quorum certificates that authorize the actuator. No I/O."""
+
+from engine.consensus.cluster.genesis import Genesis
+from engine.core.codec import NO_DIGEST, digest_of, encode
+from engine.core.signing import Domain, Signer, Verifier
+from engine.core.types import Approved, Certificate, CertificateBody, Digest, Plan
+
+
+def plan_digest(plan: Plan) -> Digest:
+    """Return the digest by which approvals and certificates refer to a plan."""
+    return digest_of("plan", encode(plan))
+
+
+def undo_digest(plan: Plan) -> Digest:
+    """Return the digest of the plan's undo. A certificate authorizes both the plan and its undo."""
+    return digest_of("undo", encode(plan.undo))
+
+
+def approval_digest(approved: Approved | None) -> Digest:
+    """Return the digest of an operator's approval, or zeros if the policy required none."""
+    return NO_DIGEST if approved is None else digest_of("approval", encode(approved))
+
+
+def certificate_digest(body: CertificateBody) -> Digest:
+    """Return the ID of a certificate. Each step is executed at most once per ID."""
+    return digest_of("certificate", encode(body))
+
+
+def sign_body(body: CertificateBody, signer: Signer) -> bytes:
+    """Return one agent's signature over ``body``."""
+    return signer.sign(Domain.CERTIFICATE, encode(body))
+
+
+def objection_to(certificate: Certificate, genesis: Genesis, verifier: Verifier) -> str:
+    """Return why ``certificate`` is invalid, or an empty string if a quorum of this cluster signed it."""
+    body = certificate.body
+    if body.cluster != genesis.cluster:
+        return "is of another cluster"
+    if body.epoch != genesis.epoch:
+        return f"is of epoch {body.epoch}, not {genesis.epoch}"
+    if body.policy != genesis.policy:
+        return "was made under another policy"
+    if body.plan != plan_digest(certificate.plan):
+        return "does not name this plan"
+    if body.undo != undo_digest(certificate.plan):
+        return "does not name this plan's undo"
+    if body.not_after_ms != certificate.plan.not_after_ms:
+        return "ends at another time than its plan"
+    signers = signers_of(certificate, genesis, verifier)
+    if len(signers) < genesis.quorum:
+        return f"has {len(signers)} valid signatures; the quorum is {genesis.quorum}"
+    return ""
+
+
+def signers_of(certificate: Certificate, genesis: Genesis, verifier: Verifier) -> list[str]:
+    """Return the sorted names of the agents in ``genesis`` that validly signed the certificate."""
+    keys, payload = genesis.agent_keys(), encode(certificate.body)
+    return sorted(
+        agent
+        for agent, signature in certificate.signatures.items()
+        if agent in keys and verifier.verify(keys[agent], Domain.CERTIFICATE, payload, signature)
+    )

@@ -1,0 +1,159 @@
+"""The effective policy of an epoch: catalogue, rules, fleet and operator roles. No I/O.
+
+A cluster is bootstrapped with three files that its genesis pins. Each epoch configuration holds all
+changes since then as ``Amendments``, so it and those files together determine the effective policy.
+"""
+
+from collections.abc import Mapping
+from functools import reduce
+from typing import NamedTuple
+
+import msgspec
+
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.cluster.catalogues import Catalogue, founding_catalogue
+from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules
+from engine.core.types import AuthorId, Duty, Plan, Policy, Post
+
+_RANK = {duty: place for place, duty in enumerate(Duty)}
+
+
+class Posted(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """The role and public key of a node's executor or of an external monitor."""
+
+    post: Post
+    public_key: bytes
+
+
+class Invitation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A one-time key whose only use is to register the invitee's own key."""
+
+    public_key: bytes
+    duty: Duty
+    until_ms: int
+
+
+class JoinToken(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A reusable key that can add new nodes, and nothing else."""
+
+    public_key: bytes
+    mode: Policy
+    until_ms: int
+
+
+class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """All configuration changes since bootstrap. A field is None or empty if it is unchanged."""
+
+    rules: Rules | None = None
+    catalogue: Catalogue | None = None
+    fleet: Manifest | None = None
+    joined: tuple[ServiceSpec, ...] = ()
+    """The services that f+1 agents have discovered since the last fleet change."""
+    duties: dict[AuthorId, Duty] = {}
+    """The roles of the operators. An operator who is not listed is an admin."""
+    speakers: dict[AuthorId, bytes] = {}
+    """The keys of the notifier processes, which relay responses on behalf of users."""
+    posts: dict[AuthorId, Posted] = {}
+    invitations: dict[AuthorId, Invitation] = {}
+    places: dict[AuthorId, str] = {}
+    """The node of each agent, executor and external monitor that is not on the engine's own node."""
+    join_tokens: dict[AuthorId, JoinToken] = {}
+    """The active join tokens by name. Requires format 4 or later."""
+    issuers: dict[AuthorId, AuthorId] = {}
+    """By key holder, the operator or join token that issued the key. Requires format 4 or later."""
+
+    @property
+    def expiring(self) -> dict[AuthorId, int]:
+        """When each invitation and join token expires, in Unix milliseconds."""
+        invited = {name: it.until_ms for name, it in self.invitations.items()}
+        return invited | {name: it.until_ms for name, it in self.join_tokens.items()}
+
+    @property
+    def keys(self) -> dict[AuthorId, bytes]:
+        """The public keys of all notifiers, executors, external monitors, invitees and join tokens."""
+        posted = {name: it.public_key for name, it in self.posts.items()}
+        invited = {name: it.public_key for name, it in self.invitations.items()}
+        tokens = {name: it.public_key for name, it in self.join_tokens.items()}
+        return {**self.speakers, **posted, **invited, **tokens}
+
+    def fleet_in(self, founding: Manifest) -> Manifest:
+        """Return the fleet in effect, given the manifest ``founding`` from bootstrap."""
+        return _joined(self.fleet or founding, self.joined)
+
+
+class Law(NamedTuple):
+    """The catalogue, rules, fleet and operator roles that are in effect in one epoch."""
+
+    catalogue: Catalogue
+    rules: Rules
+    fleet: Manifest
+    duties: Mapping[AuthorId, Duty] = {}
+
+    @property
+    def fold(self) -> int:
+        """The format version that the state machine uses."""
+        return self.catalogue.fold
+
+    def mode(self, plan: Plan) -> Policy:
+        """Return the mode for ``plan``: the strictest that the policy and its target services allow.
+
+        If the fleet grants autonomy service by service, a service's own mode overrides the policy.
+        """
+        general = self.rules.automation.mode(plan.risk)
+        words = []
+        for action in plan.actions:
+            spec = self.fleet.spec(action.service)
+            words.append(general if spec is None else self.mode_at(spec, tag_of(action), general))
+        return reduce(Policy.stricter, words) if words else general
+
+    def mode_at(self, spec: ServiceSpec, repair: str, general: Policy) -> Policy:
+        """Return the mode for ``repair`` on one service. ``general`` is the policy's mode for the risk."""
+        if self.fleet.earns_trust:
+            return spec.word(repair) or general
+        return general.stricter(spec.mode(repair))
+
+    def in_words(self) -> str:
+        """Return the policy as text, with the number of services that have their own modes."""
+        own = sum(bool(spec.may) for spec in self.fleet.service)
+        more = f"; otherwise at {own} service{'s' if own > 1 else ''}" if own else ""
+        return f"{self.rules.in_words()}{more}"
+
+    def lets(self, operator: AuthorId, duty: Duty) -> bool:
+        """Check whether ``operator`` has the role ``duty`` or a higher one."""
+        return _RANK[self.duties.get(operator, Duty.GOVERN)] >= _RANK[duty]
+
+    def amended(self, amendments: Amendments) -> "Law":
+        """Return this initial policy with ``amendments`` applied."""
+        return Law(
+            amendments.catalogue or self.catalogue,
+            amendments.rules or self.rules,
+            amendments.fleet_in(self.fleet),
+            amendments.duties,
+        )
+
+
+def founding_law(genesis: Genesis, rules: Rules, manifest: Manifest) -> Law:
+    """Return the effective policy of the first epoch.
+
+    Raises:
+        Malformed: The cluster was bootstrapped by a newer release.
+    """
+    return Law(founding_catalogue(genesis.catalogue), rules, manifest)
+
+
+def _joined(fleet: Manifest, services: tuple[ServiceSpec, ...]) -> Manifest:
+    new = tuple(spec for spec in services if fleet.spec(spec.name) is None)
+    return msgspec.structs.replace(fleet, service=(*fleet.service, *new)) if new else fleet
+
+
+def newcomer(name: str, kind: str, release: str, shown: str) -> ServiceSpec:
+    """Return the manifest entry for a discovered service. It is only monitored until an operator allows more.
+
+    Raises:
+        msgspec.ValidationError: The name is invalid or the kind is unknown.
+    """
+    aliases = (shown,) if shown and shown != name else ()
+    found = {"name": name, "kind": kind, "release": release or "unknown", "aliases": aliases}
+    return msgspec.convert({**found, "may": {"*": Policy.OBSERVE}}, ServiceSpec)

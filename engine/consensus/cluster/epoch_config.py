@@ -1,0 +1,194 @@
+"""The configuration of each epoch after the first. No I/O.
+
+The genesis configures epoch 0. A later epoch's configuration is the genesis with the new keys of
+replaced agents and all other changes since bootstrap (``engine.consensus.cluster.effective_policy``). n, f,
+the quorum and the agent IDs never change.
+
+An epoch's hash chain starts from the digest of its configuration, just as the first starts from the
+digest of the genesis. Each configuration includes the final chain digest of the previous epoch, so
+a history has exactly one sequence of configurations (``docs/adr/0004``).
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from engine.consensus.cluster.catalogues import Catalogue, founding_catalogue
+from engine.consensus.cluster.effective_policy import Amendments, Law
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules, changes_in_words
+from engine.consensus.cluster.quorum import SHORT_PERIOD, checkpoint_period_of
+from engine.core.codec import digest_of, encode
+from engine.core.signing import Domain, Signer
+from engine.core.types import AgentId, AuthorId, Digest
+
+
+class Amended(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The previous chain digest and the rules of an epoch whose policy differs from the genesis.
+
+    Only clusters of format 1 use it. Later formats use ``Enacted``.
+    """
+
+    chain: Digest
+    rules: Rules
+
+
+class Enacted(NamedTuple):
+    """The previous chain digest and all changes since bootstrap, for an epoch that has any."""
+
+    chain: Digest
+    amendments: Amendments
+
+
+class Charter(Genesis, frozen=True, forbid_unknown_fields=True):
+    """The configuration of an epoch after the first. Its keys are valid from entry ``after`` + 1."""
+
+    founded: Digest
+    """The cluster ID, which is always the digest of the genesis."""
+    after: int
+    """The number of the previous epoch's last entry."""
+    begins: Digest | Amended | Enacted = msgspec.field(name="chain")
+    """The previous epoch's final chain digest, together with any changes since bootstrap.
+
+    A separate field for the changes would alter the digest of every configuration that has none.
+    """
+
+    def __post_init__(self) -> None:
+        """Reject rules or a catalogue that do not match the ``policy`` and ``catalogue`` digests."""
+        amendments = self.amendments
+        if amendments.rules is not None and amendments.rules.digest != self.policy:
+            raise ValueError("its rules are not those of its policy")
+        if amendments.catalogue is not None and amendments.catalogue.digest != self.catalogue:
+            raise ValueError("its repairs are not those of its catalogue")
+
+    @property
+    def chain(self) -> Digest:
+        """The final chain digest of the previous epoch."""
+        return self.begins if isinstance(self.begins, bytes) else self.begins.chain
+
+    @property
+    def amendments(self) -> Amendments:
+        """All changes since bootstrap, so that no earlier configuration is needed."""
+        match self.begins:
+            case Enacted():
+                return self.begins.amendments
+            case Amended():
+                return Amendments(rules=self.begins.rules)
+            case _:
+                return NO_AMENDMENTS
+
+    @property
+    def rules(self) -> Rules | None:
+        """The policy in effect, or None if it is still that of the genesis."""
+        return self.amendments.rules
+
+    @property
+    def cluster(self) -> Digest:
+        """The cluster ID, which is the same in all epochs."""
+        return self.founded
+
+    @property
+    def base(self) -> tuple[int, Digest]:
+        """The number of the entry before this epoch, and the chain digest that this epoch starts from."""
+        return self.after, digest_of("charter", encode(self))
+
+    def author_keys(self) -> dict[AuthorId, bytes]:
+        """Return the public keys of all authors that may sign a submission."""
+        return {**super().author_keys(), **self.amendments.keys}
+
+
+NO_AMENDMENTS = Amendments()
+
+
+def amendments_of(constitution: Genesis) -> Amendments:
+    """Return the changes since bootstrap that are in effect in ``constitution``."""
+    return constitution.amendments if isinstance(constitution, Charter) else NO_AMENDMENTS
+
+
+def are_enough(voices: Iterable[AuthorId], constitution: Genesis) -> bool:
+    """Check whether ``voices`` has f+1 independent authors, so that at least one is honest.
+
+    Authors on the same node count as one, because an attacker who controls the node controls them all.
+    """
+    places = amendments_of(constitution).places
+    apart = {("place", places[it]) if it in places else ("alone", it) for it in voices}
+    return len(apart) > constitution.f
+
+
+def law_of(constitution: Genesis, founding: Law) -> Law:
+    """Return the effective policy of an epoch, given the policy ``founding`` from bootstrap."""
+    return founding.amended(amendments_of(constitution))
+
+
+def catalogue_of(constitution: Genesis) -> Catalogue:
+    """Return the catalogue in effect in ``constitution``.
+
+    Raises:
+        Malformed: The cluster was bootstrapped by a newer release.
+    """
+    return amendments_of(constitution).catalogue or founding_catalogue(constitution.catalogue)
+
+
+def period_of(founding: Genesis) -> int:
+    """Return the number of entries between checkpoints. It is fixed for the life of the cluster."""
+    most = checkpoint_period_of(founding.n, founding.f)
+    return most if founding_catalogue(founding.catalogue).fold == 1 else min(most, SHORT_PERIOD)
+
+
+def rules_of(constitution: Genesis, founding: Rules) -> Rules:
+    """Return the policy rules of an epoch, given the rules ``founding`` from bootstrap."""
+    return amendments_of(constitution).rules or founding
+
+
+def difference_in_words(charter: Genesis, before: Genesis, founding: Rules) -> str:
+    """Describe how ``charter`` differs from the previous epoch's configuration ``before``."""
+    old, keys = before.agent_keys(), charter.agent_keys()
+    replaced = sorted(agent for agent, key in keys.items() if old[agent] != key)
+    words = [f"another key for {', '.join(replaced)}"] if replaced else []
+    rules = changes_in_words(rules_of(before, founding), rules_of(charter, founding))
+    words += [f"policy {', '.join(rules)}"] if rules else []
+    words += _law_in_words(amendments_of(before), amendments_of(charter))
+    words += _people_in_words(before, charter)
+    return "; ".join(words) or "what was ordered was taken back"
+
+
+def _law_in_words(old: Amendments, new: Amendments) -> Sequence[str]:
+    words = []
+    if new.fleet != old.fleet and new.fleet is not None:
+        words.append(f"a fleet of {len(new.fleet.service)} services")
+    known = {spec.name for spec in old.joined}
+    joined = [str(spec.name) for spec in new.joined if spec.name not in known]
+    words += [f"{', '.join(joined)} joined the fleet"] if joined else []
+    if new.catalogue != old.catalogue and new.catalogue is not None:
+        words.append(f"repairs and rules of format {new.catalogue.fold}")
+    return words
+
+
+def _people_in_words(before: Genesis, charter: Genesis) -> Sequence[str]:
+    old, new = before.author_keys(), charter.author_keys()
+    agents = {str(agent) for agent in charter.agent_keys()}
+    given = sorted(name for name, key in new.items() if old.get(name) != key and name not in agents)
+    gone = sorted(name for name in old if name not in new)
+    words = [f"{', '.join(given)} may sign"] if given else []
+    return [*words, f"{', '.join(gone)} may sign no more"] if gone else words
+
+
+class Claim(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """The message that a new process signs to prove that it holds a key, for one name and epoch."""
+
+    cluster: Digest
+    epoch: int
+    agent: AgentId
+    public_key: bytes
+
+
+def claim(agent: AgentId, constitution: Genesis, signer: Signer) -> bytes:
+    """Return the signature with which ``signer`` asks to take over ``agent`` in the next epoch."""
+    return claimed_from_afar(AuthorId(agent), constitution.cluster, constitution.epoch, signer)
+
+
+def claimed_from_afar(name: AuthorId, cluster: Digest, epoch: int, signer: Signer) -> bytes:
+    """Sign a key claim from the cluster ID and epoch number alone, without the epoch configuration."""
+    claimed = Claim(cluster, epoch, AgentId(name), signer.public_key)
+    return signer.sign(Domain.CLAIM, encode(claimed))

@@ -1,0 +1,467 @@
+"""Findings from Kubernetes and Docker: which object is at fault and how to fix it. No I/O.
+
+The orchestrator's own message text is never passed on. A finding consists of a kind from this
+module and an object name, restricted to the characters that are valid in names.
+"""
+
+from collections.abc import Mapping
+from enum import StrEnum
+
+import msgspec
+
+from engine.core.lifecycle import MAX_DEPLOYMENT_MS
+
+MAX_COMPLAINTS = 4
+"""Maximum number of findings per service. The most significant come first."""
+
+
+class ComplaintKind(StrEnum):
+    """The kinds of problem that an object can have.
+
+    ``HAS_PORT``, ``HAS_PLACE``, ``FULL``, ``HIDES``, ``FORGETS`` and ``CHANGED_BESIDE`` are no
+    longer produced. They remain so that stored data can be read.
+    """
+
+    MISSING = "missing"
+    """A referenced Secret, ConfigMap, service account or volume claim does not exist."""
+    NO_VOLUME = "no-volume"
+    """A volume cannot be provisioned, attached or mounted."""
+    HOLDS = "holds"
+    """The old pods hold a single-node volume and will not stop until the new pods are ready."""
+    HAS_PORT = "has-port"
+    """Another workload uses the host port on every node where the pods could run."""
+    HAS_PLACE = "has-place"
+    """Another workload keeps the pods off the eligible nodes, by priority or by anti-affinity."""
+    NO_ROOM = "no-room"
+    """The eligible nodes have no free capacity."""
+    FULL = "full"
+    """The cluster's only node has no free capacity."""
+    TOO_LARGE = "too-large"
+    """The pods request nearly all the capacity of the largest node, or more."""
+    NO_NODE_FITS = "no-node-fits"
+    """No node matches the pods' scheduling constraints."""
+    QUOTA = "quota"
+    REFUSED = "refused"
+    """The cluster rejects the creation of the pods."""
+    NO_ANSWER = "no-answer"
+    """An admission webhook's Service does not respond, so no pods can be created."""
+    NOT_ALLOWED = "not-allowed"
+    """The pods request more than a limit of the namespace allows."""
+    NO_RIGHT = "no-right"
+    NODE = "node"
+    """A node is gone, or is short of a resource and evicts pods."""
+    TAINTED = "tainted"
+    """A node has a taint that the pods do not tolerate."""
+    CORDONED = "cordoned"
+    """A node is cordoned and accepts no new pods."""
+    NO_NETWORK = "no-network"
+    """A node cannot set up networking for its pods."""
+    FINDS_NO_POD = "finds-no-pod"
+    """A Service selects labels or ports that no pod has."""
+    NO_IMAGE = "no-image"
+    CANNOT_START = "cannot-start"
+    """The container's command cannot be executed."""
+    OUT_OF_MEMORY = "out-of-memory"
+    OUT_OF_STORAGE = "out-of-storage"
+    """A pod exceeded its ephemeral storage limit."""
+    AILS_BESIDE = "ails-beside"
+    """The pods work, but a related object such as an autoscaler or an Ingress reports a problem."""
+    LEADS_ASTRAY = "leads-astray"
+    """An object that routes to the pods refers to a missing object or to a wrong port."""
+    SHUTS_OUT = "shuts-out"
+    """A network policy blocks all incoming traffic to pods that have a Service."""
+    NEEDED = "needed"
+    """The pods call a Service by name, and its backends are down."""
+    CHANGED = "changed"
+    """Pods that crash or are not ready use an object that was changed just before."""
+    OUTDATED = "outdated"
+    """Pods that crash or are not ready use an object that is far older than what must match it."""
+    UNREADABLE = "unreadable"
+    """Pods that crash or are not ready have a configuration that no program could use."""
+    LEAVES_OUT = "leaves-out"
+    """A workload has pods on other nodes, but none on the node where the failing pods need one."""
+    SWITCHED_OFF = "switched-off"
+    """A workload is scaled to zero although other services call it."""
+    CALLS_NOBODY = "calls-nobody"
+    """A workload's configuration refers to a Service that does not exist."""
+    CUTS_OFF = "cuts-off"
+    """A network policy blocks the pods from reaching their dependencies."""
+    HIDES = "hides"
+    """A network policy blocks a node's health probes to its own pods."""
+    FORGETS = "forgets"
+    """A database that the pods call stores its data inside its own pods, which were recreated."""
+    CHANGED_BESIDE = "changed-beside"
+    """The pods work, but an object that routes to them was changed recently."""
+    ENDS = "ends"
+    FAILS_PROBE = "fails-probe"
+    NOT_STARTED = "not-started"
+    """The pods or containers are not created, and no reason is reported."""
+    NOT_CARRIED_OUT = "not-carried-out"
+    """The cluster's controllers are down, so requested changes are not applied."""
+    HELD_BACK = "held-back"
+    """A container is created and not started: Compose waits for its dependencies, or has given up."""
+    UNHEALTHY = "unhealthy"
+    """The container fails its Docker health check."""
+    NEVER_HEALTHY = "never-healthy"
+    """The container was never seen to pass its Docker health check, so a restart would not help."""
+    ALL_UNHEALTHY = "all-unhealthy"
+    """Every replica began to fail its health check at about the same time, and none is halted or has crashed."""
+    HALTED = "halted"
+    """A signal has stopped the processes of one replica."""
+    REPLICA_DOWN = "replica-down"
+    """One replica has crashed while others run."""
+
+
+class Meaning(msgspec.Struct, frozen=True):
+    """The description, suggested fix and properties of one kind of finding."""
+
+    says: str
+    """The phrase that follows the object's name. It is unique to this kind."""
+    remedy: str
+    """The suggested fix: one imperative sentence without a full stop."""
+    restart_may_mend: bool = False
+    release_may_bring: bool = True
+    """Whether rolling back a recent release may fix the problem."""
+    may_pass: bool = False
+    """Whether the problem may resolve itself, as with a slow start or a node that is being added."""
+    is_symptom: bool = False
+    """Whether a failing dependency can also cause the problem."""
+    keeps_from_work: bool = True
+    """Whether the problem stops pods from working. If not, it is mentioned only when something else fails."""
+    command: str = "kubectl describe {thing}"
+    """The command to run next. Placeholders: ``thing`` (``deployment/orders``), ``kind`` and ``name``."""
+    incident_after_ms: int | None = None
+    """The age at which the finding opens an incident, even if only one replica is affected.
+
+    It is set only for problems that the orchestrator does not fix itself.
+    """
+
+
+_SHOW_HEALTH = "docker inspect --format '{{{{json .State.Health}}}}' {name}"
+MEANINGS: Mapping[ComplaintKind, Meaning] = {
+    ComplaintKind.MISSING: Meaning(
+        "does not exist, or lacks a key",
+        "create what is missing, or correct its name",
+        command="kubectl describe {kind}",
+    ),
+    ComplaintKind.NO_VOLUME: Meaning(
+        "gives no volume",
+        "see the claim's events, and which node holds its volume",
+        may_pass=True,
+    ),
+    ComplaintKind.HOLDS: Meaning(
+        "keeps the volume that its new pods wait for",
+        "let it end its old pods first, by the strategy Recreate",
+    ),
+    ComplaintKind.HAS_PORT: Meaning(
+        "has the port of their nodes that its pods ask for",
+        "let one of the two use another port, or none of the node",
+    ),
+    ComplaintKind.HAS_PLACE: Meaning(
+        "has the place that its pods look for",
+        "see whether both are needed, and what each asks for",
+        release_may_bring=False,
+    ),
+    ComplaintKind.NO_ROOM: Meaning(
+        "have no room for its pods",
+        "add a node, or let its pods ask for less",
+        release_may_bring=False,
+        may_pass=True,
+    ),
+    ComplaintKind.FULL: Meaning(
+        "has no room for its pods",
+        "add a node, or let its pods ask for less",
+        release_may_bring=False,
+        may_pass=True,
+    ),
+    ComplaintKind.TOO_LARGE: Meaning(
+        "asks for more than a node can give",
+        "let its pods ask for less, or add a larger node",
+        command="kubectl describe nodes",
+    ),
+    ComplaintKind.NO_NODE_FITS: Meaning(
+        "asks for a node that there is not",
+        "compare its node selector with the nodes' labels",
+        command="kubectl get nodes --show-labels",
+    ),
+    ComplaintKind.QUOTA: Meaning(
+        "is used up", "raise the quota, or free a part of it", release_may_bring=False
+    ),
+    ComplaintKind.REFUSED: Meaning(
+        "may not make its pods",
+        "see the events of its newest ReplicaSet",
+        command="kubectl get events --sort-by=.lastTimestamp",
+    ),
+    ComplaintKind.NO_ANSWER: Meaning(
+        "does not answer the cluster, which makes no pods without it",
+        "mend the pods behind that Service, or take its webhook away",
+        release_may_bring=False,
+    ),
+    ComplaintKind.NOT_ALLOWED: Meaning(
+        "does not allow what its pods ask for", "let its pods ask for less, or allow them more"
+    ),
+    ComplaintKind.NO_RIGHT: Meaning(
+        "lacks a right", "bind it to a role that has it", release_may_bring=False
+    ),
+    ComplaintKind.NODE: Meaning(
+        "fails, or throws pods out",
+        "mend the node, or drain it",
+        release_may_bring=False,
+        may_pass=True,
+    ),
+    ComplaintKind.TAINTED: Meaning(
+        "has a taint that its pods do not tolerate",
+        "let them tolerate it, or take it away",
+    ),
+    ComplaintKind.CORDONED: Meaning(
+        "is cordoned, and takes no new pods",
+        "let it take pods again, once the work on it is done",
+        release_may_bring=False,
+        may_pass=True,
+        command="kubectl uncordon {name}",
+    ),
+    ComplaintKind.NO_NETWORK: Meaning(
+        "cannot connect its pods", "see the network plugin on that node", release_may_bring=False
+    ),
+    ComplaintKind.FINDS_NO_POD: Meaning(
+        "looks for labels or ports that no pod has",
+        "give the Service the pods' labels and ports",
+        command="kubectl get pods --show-labels",
+    ),
+    ComplaintKind.NO_IMAGE: Meaning(
+        "has an image that cannot be pulled",
+        "correct the image's name or the registry's login, or take the release back",
+        command="kubectl rollout undo {thing}",
+    ),
+    ComplaintKind.CANNOT_START: Meaning(
+        "has a program that cannot be started",
+        "correct the command, the image or the settings",
+        command="kubectl get events --sort-by=.lastTimestamp",
+    ),
+    ComplaintKind.OUT_OF_MEMORY: Meaning(
+        "uses more memory than it may",
+        "allow it more memory, or find what keeps it",
+        restart_may_mend=True,
+    ),
+    ComplaintKind.OUT_OF_STORAGE: Meaning(
+        "uses more storage than it may",
+        "allow it more storage, or find what fills it",
+        restart_may_mend=True,
+    ),
+    ComplaintKind.AILS_BESIDE: Meaning(
+        "is missing or complains, though the pods work",
+        "see its events",
+        keeps_from_work=False,
+    ),
+    ComplaintKind.LEADS_ASTRAY: Meaning(
+        "leads to nothing, or to a wrong port",
+        "compare the names and ports in it with what there is",
+        keeps_from_work=False,
+    ),
+    ComplaintKind.SHUTS_OUT: Meaning(
+        "lets nobody call its pods",
+        "allow those who have to",
+        keeps_from_work=False,
+    ),
+    ComplaintKind.NEEDED: Meaning(
+        "is called by its pods and does not work",
+        "mend that first",
+        release_may_bring=False,
+        may_pass=True,
+        is_symptom=True,
+    ),
+    ComplaintKind.CHANGED: Meaning(
+        "was changed just before its pods began to fail",
+        "compare it with what it was before",
+        release_may_bring=False,
+    ),
+    ComplaintKind.OUTDATED: Meaning(
+        "is older than what uses it, or has expired",
+        "renew it, or make it anew together with what uses it",
+        release_may_bring=False,
+    ),
+    ComplaintKind.UNREADABLE: Meaning(
+        "holds what its program cannot use",
+        "see the program's log for the line that it does not accept, and what the settings lack",
+        release_may_bring=False,
+    ),
+    ComplaintKind.LEAVES_OUT: Meaning(
+        "has no working pod on a node that needs one",
+        "let it tolerate that node's taints",
+        release_may_bring=False,
+    ),
+    ComplaintKind.SWITCHED_OFF: Meaning(
+        "shall have no pods, though others call it",
+        "scale it up, or take it out of their settings",
+        release_may_bring=False,
+        keeps_from_work=False,
+        command="kubectl scale {thing} --replicas=1",
+    ),
+    ComplaintKind.CALLS_NOBODY: Meaning(
+        "calls a Service or a port that there is not",
+        "correct the address in its settings",
+        keeps_from_work=False,
+        command="kubectl get services",
+    ),
+    ComplaintKind.CUTS_OFF: Meaning(
+        "keeps its pods from what they call",
+        "allow what they call, and port 53 for names",
+        release_may_bring=False,
+    ),
+    ComplaintKind.HIDES: Meaning(
+        "lets no node ask its pods whether they are well",
+        "allow the nodes' addresses, at the ports of the probes",
+        release_may_bring=False,
+    ),
+    ComplaintKind.FORGETS: Meaning(
+        "has lost its data with its last pod",
+        "make its tables anew, and give it a claim for its data",
+        release_may_bring=False,
+    ),
+    ComplaintKind.CHANGED_BESIDE: Meaning(
+        "was changed of late, though the pods work",
+        "compare it with what it was before",
+        is_symptom=True,
+        keeps_from_work=False,
+    ),
+    ComplaintKind.ENDS: Meaning(
+        "ends by itself",
+        "see the log of the run that ended",
+        restart_may_mend=True,
+        is_symptom=True,
+        command="kubectl logs {thing} --previous",
+    ),
+    ComplaintKind.FAILS_PROBE: Meaning(
+        "fails its probe",
+        "see what the probe asks, and how long it waits",
+        restart_may_mend=True,
+        may_pass=True,
+        is_symptom=True,
+    ),
+    ComplaintKind.NOT_STARTED: Meaning(
+        "has not started, and nothing says why",
+        "see whether what makes and connects pods works",
+        restart_may_mend=True,
+        may_pass=True,
+        is_symptom=True,
+        command="kubectl get events --sort-by=.lastTimestamp",
+    ),
+    ComplaintKind.NOT_CARRIED_OUT: Meaning(
+        "of the cluster do not work: nothing that is ordered gets carried out",
+        "look at kube-controller-manager",
+        release_may_bring=False,
+        command="kubectl describe lease kube-controller-manager --namespace=kube-system",
+    ),
+    ComplaintKind.HELD_BACK: Meaning(
+        "was created by a deployment that has not started it",
+        "check the containers that it depends on, such as a migration",
+        release_may_bring=False,
+        command="docker ps --all",
+        incident_after_ms=MAX_DEPLOYMENT_MS,
+    ),
+    ComplaintKind.UNHEALTHY: Meaning(
+        "fails its Docker health check",
+        "read the output of the health check",
+        restart_may_mend=True,
+        is_symptom=True,
+        command=_SHOW_HEALTH,
+        incident_after_ms=0,
+    ),
+    ComplaintKind.ALL_UNHEALTHY: Meaning(
+        "and all other replicas began to fail their Docker health checks together",
+        "look for a shared cause in the service's dependencies, such as a database lock",
+        release_may_bring=False,
+        is_symptom=True,
+        command=_SHOW_HEALTH,
+        incident_after_ms=0,
+    ),
+    ComplaintKind.NEVER_HEALTHY: Meaning(
+        "is unhealthy, and was never seen to pass its health check",
+        "read the output of the health check, and compare the container's settings with the previous ones",
+        is_symptom=True,
+        command=_SHOW_HEALTH,
+        incident_after_ms=0,
+    ),
+    ComplaintKind.HALTED: Meaning(
+        "is stopped by a signal",
+        "resume the container, or restart it",
+        restart_may_mend=True,
+        release_may_bring=False,
+        command="docker restart {name}",
+        incident_after_ms=10_000,
+    ),
+    ComplaintKind.REPLICA_DOWN: Meaning(
+        "has exited while other replicas run",
+        "read the log of the container, then start it",
+        is_symptom=True,
+        command="docker logs --tail 50 {name}",
+        incident_after_ms=10_000,
+    ),
+}
+
+
+class Complaint(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One problem that keeps a service's pods from working."""
+
+    kind: ComplaintKind
+    thing: str
+    """The object at fault, such as ``Secret orders-key``.
+
+    ``Nodes`` means all eligible nodes, and ``Controllers`` means the cluster's controllers.
+    """
+    since_ms: int = 0
+    """When the problem began, in Unix milliseconds, or 0 if unknown."""
+    detail: str = ""
+    """An exit code, or the name of the resource that is short."""
+    serves: bool = False
+    """Whether other pods of the service still work."""
+    is_new_release: bool = False
+    """Whether all failing pods run a new release while the working pods run the previous one."""
+    suffers: bool = False
+    """Whether another failure, which is reported separately, may be the cause."""
+
+    @property
+    def meaning(self) -> Meaning:
+        """The description and suggested fix for this kind of finding."""
+        return MEANINGS[self.kind]
+
+    @property
+    def is_of_one_replica(self) -> bool:
+        """Whether one replica fails while others work, and the orchestrator will not replace it."""
+        return self.serves and self.meaning.incident_after_ms is not None
+
+    @property
+    def in_words(self) -> str:
+        """The finding as text, such as ``Secret orders-key does not exist, or lacks a key``."""
+        return f"{self.thing} {self.meaning.says}{f' ({self.detail})' if self.detail else ''}"
+
+
+def meaning_of(words: str) -> Meaning | None:
+    """Return the explanation that matches a finding's text, or None if the text is not a finding."""
+    return next((it for it in MEANINGS.values() if f" {it.says}" in words), None)
+
+
+def remedy_in(words: str, tool: str = "kubectl", undo: str = "") -> str:
+    """Return the suggested fix and command for a finding's text, or an empty string if there is none.
+
+    ``tool`` is the command prefix that selects the object's namespace. ``undo`` is the command that
+    rolls back the new release, if that release is at fault.
+    """
+    meaning = meaning_of(words)
+    if meaning is None:
+        return ""
+    kind, _, name = words.partition(f" {meaning.says}")[0].partition(" ")
+    kind = kind.lower()  # Keep the case of the name: container names may contain capitals.
+    thing = f"{kind}/{name}" if name else kind
+    command = meaning.command.format(kind=kind, name=name, thing=thing)
+    if "job" in kind and not command.startswith(("kubectl get", "kubectl describe")):
+        # A job's finished pods remain, and a job has no releases to roll back.
+        command = f"kubectl logs {thing}" if kind == "job" else f"kubectl describe {thing}"
+    if "--namespace" in command:
+        tool = tool.partition(" --namespace ")[0]
+    exactly = f"{meaning.remedy}: {command.replace('kubectl', tool, 1)}"
+    if not undo or " rollout undo " in command:
+        return exactly
+    back = f"take its new release back: {undo}"
+    # Omit a ``logs`` command: it would pick one of the healthy pods.
+    return back if " logs " in command else f"{exactly}; or {back}"

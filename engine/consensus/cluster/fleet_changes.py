@@ -1,0 +1,81 @@
+"""Comparison and merging of fleet manifests."""
+
+from collections.abc import Iterator
+
+import msgspec
+
+from engine.consensus.cluster.fleet_manifest import Manifest
+
+__all__ = ["differences", "with_places", "without_place"]
+
+
+def differences(before: Manifest, after: Manifest) -> Iterator[str]:
+    """Yield one line of text for each difference between ``before`` and ``after``."""
+    old = {spec.name: spec for spec in before.service}
+    new = {spec.name: spec for spec in after.service}
+    if gone := sorted(set(old) - set(new)):
+        yield f"looks after no more: {', '.join(gone)}"
+    if came := sorted(set(new) - set(old)):
+        yield f"looks after from now on: {', '.join(came)}"
+    for name in sorted(set(old) & set(new)):
+        if old[name] != new[name]:
+            fields = [
+                field
+                for field in new[name].__struct_fields__
+                if getattr(old[name], field) != getattr(new[name], field)
+            ]
+            words = {"bound": "what restarts it", "may": "what the swarm may do"}
+            yield f"{name}: another {', '.join(words.get(it, it) for it in fields)}"
+    if before.call != after.call:
+        yield "other calls between services"
+    if before.earns_trust != after.earns_trust:
+        yield (
+            "trust is earned service by service"
+            if after.earns_trust
+            else "the policy alone says what may be done"
+        )
+    if before.objective != after.objective:
+        yield "another promise to users"
+
+
+def with_places(wanted: Manifest, before: Manifest) -> Manifest:
+    """Return ``wanted``, from the engine's settings, plus the services that ``before`` has on other nodes.
+
+    A service in ``wanted`` that was moved to another node stays there. The nodes' permits are kept.
+    """
+    away = {it.name: it for it in before.service if it.place}
+    if not away:
+        return wanted
+    services = tuple(
+        msgspec.structs.replace(it, place=away[it.name].place, bound=away[it.name].bound)
+        if it.name in away
+        else it
+        for it in wanted.service
+    )
+    known = {it.name for it in wanted.service}
+    more = tuple(it for name, it in away.items() if name not in known)
+    names = {str(it.name) for it in more}
+    calls = tuple(it for it in before.call if names & {it.caller, it.callee})
+    new = tuple(it for it in calls if it not in wanted.call)
+    return msgspec.structs.replace(
+        wanted,
+        service=(*services, *more),
+        call=(*wanted.call, *new),
+        permit=wanted.permit or tuple(it for it in before.permit if it.service in away),
+    )
+
+
+def without_place(fleet: Manifest, place: str) -> Manifest:
+    """Return ``fleet`` without the services on the node ``place`` and their calls, SLOs and permits."""
+    gone = {str(it.name) for it in fleet.service if it.place == place}
+    objective = fleet.objective
+    if objective.service in gone:
+        objective = msgspec.structs.replace(objective, service="")
+    return msgspec.structs.replace(
+        fleet,
+        objective=objective,
+        service=tuple(it for it in fleet.service if str(it.name) not in gone),
+        call=tuple(it for it in fleet.call if not gone & {it.caller, it.callee}),
+        promise=tuple(it for it in fleet.promise if it.service not in gone),
+        permit=tuple(it for it in fleet.permit if str(it.service) not in gone),
+    )

@@ -1,0 +1,466 @@
+"""The fleet manifest, and the fleet's current status as the orchestrator reports it."""
+
+import re
+import unicodedata
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+
+from engine.consensus.cluster.findings import MAX_COMPLAINTS, Complaint
+from engine.consensus.cluster.first_manifest import first_digest
+from engine.consensus.cluster.runtime_parameters import MAX_BLOCKERS, MAX_DIALS, Blocker, Dial
+from engine.core.codec import Malformed, decode, digest_of, encode
+from engine.core.io.toml_files import tables_in
+from engine.core.lifecycle import Life
+from engine.core.types import Digest, Generation, Knob, Policy, ServiceName, SignalKind
+
+MAX_SERVICES = 512
+MAX_PROMISES = 64
+KINDS = frozenset({"http", "postgres", "redis"})
+PROTOCOLS = frozenset({"http", "tcp"})
+MOST_WRONG = 4
+"""Maximum number of invalid names that one error message lists."""
+MOST_SHOWN = 80
+"""Maximum number of characters shown for each invalid name."""
+_NAMED = {
+    "": ("name",),
+    "service": ("name",),
+    "objective": ("subject",),
+    "call": ("caller", "callee"),
+}
+"""The fields that contain names, by manifest table."""
+OUTSIDE = "customers"
+"""Default name of the external caller."""
+
+_PATTERN = r"^[a-z0-9]([a-z0-9_-]{0,62}[a-z0-9])?\Z"
+_NAME = msgspec.Meta(pattern=_PATTERN)
+Name = Annotated[str, _NAME]
+"""A name with a restricted character set, because it is used in file names, keys and messages."""
+Release = Annotated[str, msgspec.Meta(min_length=1, max_length=128)]
+"""A release identifier. An image ID has 71 characters."""
+Millis = Annotated[int, msgspec.Meta(ge=1, le=24 * 3_600_000)]
+
+
+class Part(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """Base class of manifest sections. Adding a field with a default does not change any digest."""
+
+
+EVERY_REPAIR = "*"
+"""Wildcard key in ``may`` for all actions that are not listed by name."""
+
+
+class ServiceSpec(Part, frozen=True):
+    """One service of the fleet."""
+
+    name: Annotated[ServiceName, _NAME]
+    kind: str
+    """``http``, ``postgres`` or ``redis``."""
+    release: Release
+    """The release that is live when the fleet starts."""
+    stateful: bool = False
+    """Whether a restart may lose or delay other services' data, which raises its risk."""
+    aliases: tuple[str, ...] = ()
+    """Other names for the service, spelled as in telemetry or as users write them."""
+    may: dict[str, Policy] = {}
+    """By action, the highest autonomy allowed on this service, whatever the policy allows for the risk."""
+    bound: str = ""
+    """Digest of the service's resource binding, including its commands. Empty if it is not pinned."""
+    job: bool = False
+    """Whether the service is a job that runs to completion. Plans never restart a job."""
+    place: str = ""
+    """The node where the service runs. Empty for the engine's own node."""
+
+    def __hash__(self) -> int:
+        """Hash without ``may``, which is a dict, so that call graphs can be cached by manifest."""
+        return hash((self.name, self.kind, self.release))
+
+    def word(self, repair: str) -> Policy | None:
+        """Return the mode that operators set for ``repair`` on this service, or None if they set none."""
+        return self.may.get(repair, self.may.get(EVERY_REPAIR))
+
+    def mode(self, repair: str) -> Policy:
+        """Return the highest autonomy allowed for ``repair`` on this service."""
+        return self.word(repair) or Policy.AUTO
+
+
+class CallSpec(Part, frozen=True):
+    """An edge of the call graph: ``caller`` calls ``callee``."""
+
+    caller: Name
+    """A service, or the name of an outside caller such as ``customers``."""
+    callee: Annotated[ServiceName, _NAME]
+    protocol: str = "http"
+    """``http`` (requests and errors are counted) or ``tcp`` (connections and bytes)."""
+    known_by: str = ""
+    """How the call was discovered, if not configured: ``traces``, ``environment``, ``sockets`` or ``guess``."""
+
+
+class Objective(Part, frozen=True):
+    """A service level objective (SLO), which the probe checks."""
+
+    subject: Name
+    availability_permille: Annotated[int, msgspec.Meta(ge=1, le=1_000)]
+    """Share of requests that must succeed, in thousandths."""
+    latency_ms: Millis
+    """A response slower than this counts as failed."""
+    hold_ms: Millis
+    """How long the SLO must be met without interruption to count as recovered."""
+    service: str = ""
+    """The user-facing service, or empty if unknown."""
+
+
+class Permit(Part, frozen=True):
+    """Permission for a node's executor to run an action while it is partitioned from the swarm."""
+
+    service: Annotated[ServiceName, _NAME]
+    repair: str
+    """The action's name in the catalogue."""
+    times: Annotated[int, msgspec.Meta(ge=1, le=100)]
+    """Maximum number of executions within ``within_ms``."""
+    within_ms: Millis
+    until_ms: int
+    """When the permit expires, in Unix milliseconds."""
+
+
+class Manifest(Part, frozen=True):
+    """The definition of a fleet: its services, call graph and SLOs."""
+
+    name: Name
+    objective: Objective
+    service: tuple[ServiceSpec, ...]
+    call: tuple[CallSpec, ...] = ()
+    drillable: bool = False
+    """Whether faults may be injected at all."""
+    earns_trust: bool = False
+    """Whether autonomy is granted service by service.
+
+    If so, a service's ``may`` overrides the policy, and an action that has never fixed that service
+    needs approval first.
+    """
+    promise: tuple[Objective, ...] = ()
+    """Additional SLOs besides ``objective``."""
+    permit: tuple[Permit, ...] = ()
+
+    @property
+    def promises(self) -> tuple[Objective, ...]:
+        """All SLOs, starting with ``objective``."""
+        return (self.objective, *self.promise)
+
+    @property
+    def format(self) -> int:
+        """The oldest format version that can represent this manifest."""
+        if self.promise or self.permit or self.objective.service:
+            return 3
+        if any(it.job or it.place for it in self.service):
+            return 3
+        return 1 if _is_plain(self) else 2
+
+    @property
+    def digest(self) -> Digest:
+        """The digest that the genesis pins."""
+        return digest_of("fleet", encode(self))
+
+    def digest_in(self, fold: int) -> Digest:
+        """Return the digest in a cluster of format ``fold``. Format 1 omits the fields that were added later."""
+        return first_digest(self) if fold == 1 and _is_plain(self) else self.digest
+
+    @property
+    def watched(self) -> "Manifest":
+        """This manifest without its autonomy settings, which do not affect monitoring."""
+        services = tuple(msgspec.structs.replace(spec, may={}) for spec in self.service)
+        return msgspec.structs.replace(self, service=services, earns_trust=False)
+
+    def spec(self, name: str) -> ServiceSpec | None:
+        """Return the service called ``name``, or None."""
+        return next((service for service in self.service if service.name == name), None)
+
+    def is_server(self, name: str) -> bool:
+        """Check whether ``name`` must keep running because users or other services call it."""
+        spec = self.spec(name)
+        if spec is None or spec.job:
+            return False
+        serves_users = any(it.service == name for it in self.promises)
+        # Ignore guessed calls: a service that merely starts later may have been waiting for a job.
+        is_called = any(it.callee == name and it.known_by != "guess" for it in self.call)
+        return serves_users or is_called
+
+    def callers_of(self, name: str) -> tuple[ServiceName, ...]:
+        """Return all direct and indirect callers of ``name``, nearest first."""
+        kept = _callers.get(id(self))
+        if kept is None or kept[0] is not self:
+            if len(_callers) >= MOST_KEPT:
+                _callers.clear()
+            kept = _callers[id(self)] = (self, {})
+        if name not in kept[1]:
+            kept[1][name] = self._find_callers(name)
+        return kept[1][name]
+
+    def _find_callers(self, name: str) -> tuple[ServiceName, ...]:
+        found: list[ServiceName] = []
+        frontier = [name]
+        while frontier:
+            callee = frontier.pop(0)
+            for call in self.call:
+                caller = ServiceName(call.caller)
+                if call.callee == callee and self.spec(caller) and caller not in found:
+                    found.append(caller)
+                    frontier.append(caller)
+        return tuple(found)
+
+
+_callers: dict[int, tuple[Manifest, dict[str, tuple[ServiceName, ...]]]] = {}
+"""Cache for ``callers_of``, which agents call several times a second."""
+MOST_KEPT = 8
+
+
+def _is_plain(manifest: Manifest) -> bool:
+    """Check whether the manifest uses only the fields of the first release."""
+    if manifest.earns_trust or manifest.promise or manifest.permit or manifest.objective.service:
+        return False
+    if any(it.job or it.place for it in manifest.service):
+        return False
+    return not any(it.aliases or it.may or it.bound for it in manifest.service) and not any(
+        call.known_by for call in manifest.call
+    )
+
+
+MAX_FLEET_BYTES = 64 << 10
+
+
+def ordered_fleet(data: bytes) -> Manifest:
+    """Decode and validate a canonically encoded manifest that an operator submitted.
+
+    Raises:
+        Malformed: The data is not a manifest, or the manifest is inconsistent.
+    """
+    if len(data) > MAX_FLEET_BYTES:
+        raise Malformed(f"{len(data)} bytes; {MAX_FLEET_BYTES} are allowed")
+    decode(data, Manifest)
+    return checked_fleet(data)
+
+
+def checked_fleet(data: bytes) -> Manifest:
+    """Decode and validate a manifest whose encoding may include fields with default values.
+
+    Raises:
+        Malformed: The data is not a manifest, or the manifest is inconsistent or too large to submit.
+    """
+    try:
+        manifest = msgspec.msgpack.decode(data, type=Manifest)
+    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
+        raise Malformed(str(error)) from None
+    objection = _objection_to(manifest)
+    if objection:
+        raise Malformed(objection)
+    if len(encode(manifest)) > MAX_FLEET_BYTES:
+        raise Malformed(f"more than {MAX_FLEET_BYTES} bytes")
+    return manifest
+
+
+def read_manifest(path: Path) -> Manifest:
+    """Read a manifest from a TOML file.
+
+    Raises:
+        Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
+    """
+    try:
+        found = tables_in(path)
+        misnamed = _misnamed(found)
+        if misnamed:
+            raise Malformed(f"{path}: {misnamed}")
+        manifest = msgspec.convert(found, Manifest)
+    except OSError as error:
+        raise Malformed(f"{path}: cannot read the manifest: {error.strerror}") from None
+    except msgspec.ValidationError as error:
+        raise Malformed(f"{path}: {error}; see assets/fleets/shop.toml for the form") from None
+    objection = _objection_to(manifest)
+    if objection:
+        raise Malformed(f"{path}: {objection}")
+    return manifest
+
+
+def _misnamed(found: Mapping[str, object]) -> str:
+    """Return an error that lists the invalid names with replacements, or an empty string if all are valid."""
+    wrong = [name for name in dict.fromkeys(_names_in(found)) if not re.match(_PATTERN, name)]
+    if not wrong:
+        return ""
+    changes = ", ".join(
+        f"{name[:MOST_SHOWN]!r} to {_name_for(name)!r}"
+        if _name_for(name)
+        else repr(name[:MOST_SHOWN])
+        for name in wrong[:MOST_WRONG]
+    )
+    more = f" and {len(wrong) - MOST_WRONG} more" if len(wrong) > MOST_WRONG else ""
+    return (
+        f"change the name {changes}{more}: a name has up to 64 small letters, digits, - and _; "
+        "telemetry may go on spelling it with capitals and points"
+    )
+
+
+def _names_in(found: Mapping[str, object]) -> Iterator[str]:
+    """Yield the value of every name field in a raw manifest."""
+    for table, fields in _NAMED.items():
+        rows = found if not table else found.get(table)
+        for row in rows if isinstance(rows, list) else [rows]:
+            named = [row.get(field) for field in fields] if isinstance(row, Mapping) else []
+            yield from (name for name in named if isinstance(name, str))
+
+
+def _name_for(text: str) -> str:
+    """Convert a name such as ``OrderService`` to ``order-service``. The result may be empty."""
+    latin = unicodedata.normalize("NFKD", text).encode("ascii", "ignore").decode()
+    words = re.findall(r"[A-Z]+(?![a-z])\d*|[A-Z]?[a-z]+\d*|\d+", latin)
+    return "-".join(words).lower()[:64].strip("-")
+
+
+def _objection_to(manifest: Manifest) -> str:
+    names = Counter(service.name for service in manifest.service)
+    if not 1 <= names.total() <= MAX_SERVICES:
+        return f"{names.total()} services are listed; a fleet has 1 to {MAX_SERVICES}"
+    for service in manifest.service:
+        if names[service.name] > 1:
+            return f"service {service.name!r} is listed twice; remove one"
+        if service.kind not in KINDS:
+            return f"service {service.name!r} is {service.kind!r}; kinds are {sorted(KINDS)}"
+    calls = Counter(manifest.call)
+    for call in manifest.call:
+        if call.callee not in names:
+            return f"call to {call.callee!r}, which is no service of the fleet; add it or remove it; one on another machine: main.py fleet call CALLER CALLEE"
+        if call.protocol not in PROTOCOLS:
+            return f"call to {call.callee!r} by {call.protocol!r}; it is one of {sorted(PROTOCOLS)}"
+        if calls[call] > 1 or call.caller == call.callee:
+            return f"call from {call.caller!r} to {call.callee!r} is listed twice or to itself"
+    return _objection_to_promises(manifest, names)
+
+
+def _objection_to_promises(manifest: Manifest, names: Collection[str]) -> str:
+    if max(len(manifest.promise), len(manifest.permit)) > MAX_PROMISES:
+        return f"more than {MAX_PROMISES} promises or permissions"
+    subjects = [it.subject for it in manifest.promises]
+    for promise in manifest.promises:
+        if subjects.count(promise.subject) > 1:
+            return f"promise {promise.subject!r} is listed twice; remove one"
+        if promise.service and promise.service not in names:
+            return f"promise {promise.subject!r} is kept by {promise.service!r}, which is no service of the fleet"
+    permitted = [(it.service, it.repair) for it in manifest.permit]
+    for service, repair in permitted:
+        if service not in names or permitted.count((service, repair)) > 1:
+            return f"permission to {repair} {service!r} is listed twice, or for no service of the fleet"
+    return ""
+
+
+# --- status from the orchestrator: read-only, scraped separately by each agent --------------------
+
+
+class ReleaseChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A release and the time at which it went live."""
+
+    release: str
+    live_since_ms: int
+    """When the release went live, in Unix milliseconds."""
+
+
+MAX_USES = 16
+
+
+class Use(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A process instance's usage of one limited resource, as in ``kubectl top``."""
+
+    kind: SignalKind
+    used: Annotated[int, msgspec.Meta(ge=0)]
+    limit: Annotated[int, msgspec.Meta(ge=1)]
+
+
+class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The status of one service as its orchestrator reports it, as in ``kubectl get pod``."""
+
+    name: ServiceName
+    alive: bool
+    """Whether the process exists. It may still be unhealthy."""
+    generation: Generation | None
+    """The current process instance, or the last one if the service is down."""
+    exit: str = ""
+    """How the last process instance exited, such as ``signal 9`` or ``code 1``. Empty while it runs."""
+    changes: tuple[ReleaseChange, ...] = ()
+    """The newest 16 releases in the order in which they went live. The last one is live."""
+    uses: Annotated[tuple[Use, ...], msgspec.Meta(max_length=MAX_USES)] = ()
+    """Resource usage of the current process instance. Empty if it is not measured."""
+    restarts: int = 0
+    """Number of automatic restarts by the orchestrator."""
+    last_exit: str = ""
+    """How the previous process instance exited, if the orchestrator restarted the service."""
+    process: int = 0
+    """PID of the main process, if it runs on this machine. Use ``generation`` to identify the instance."""
+    complaints: Annotated[tuple[Complaint, ...], msgspec.Meta(max_length=MAX_COMPLAINTS)] = ()
+    """The problems that keep the service from working, most significant first."""
+    dials: Annotated[tuple[Dial, ...], msgspec.Meta(max_length=MAX_DIALS)] = ()
+    """The parameters that can be changed while the service runs."""
+    blockers: Annotated[tuple[Blocker, ...], msgspec.Meta(max_length=MAX_BLOCKERS)] = ()
+    """For a database, the sessions that block others."""
+    life: Life | None = None
+    """The service's lifecycle state and who initiated it, or None if it is not tracked."""
+    unanswered: int = 0
+    """Number of incoming connections that have waited seconds for a response, according to the kernel."""
+    halted: bool = False
+    """Whether a signal has stopped (suspended) the process."""
+    waits_for: tuple[ServiceName, ...] = ()
+    """The services whose responses this one has awaited for seconds, according to the kernel."""
+    coming: ReleaseChange | None = None
+    """A release that is rolling out next to the live one but does not serve traffic yet."""
+
+    def dial(self, knob: Knob, about: str = "") -> Dial | None:
+        """Return the runtime parameter ``knob``, or None if the service does not have it."""
+        return next((it for it in self.dials if (it.knob, it.about) == (knob, about)), None)
+
+
+class FleetStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The status of all services as their orchestrator reports it."""
+
+    services: tuple[ServiceStatus, ...]
+
+
+class ToldStatus(FleetStatus, frozen=True, forbid_unknown_fields=True):
+    """The status of all services, together with any errors from reading it."""
+
+    unread: dict[str, str] = {}
+    """The services whose status cannot be read now, each with the reason."""
+    partly: str = ""
+    """A description of which data is late or incomplete, and why."""
+
+
+class ServiceEndpoints(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The health, metrics and log locations of one service."""
+
+    health: str
+    """URL that returns 200 while the service is healthy. Empty if there is none."""
+    metrics: str
+    """URL of the service's Prometheus metrics. Empty if there is none."""
+    log: str
+    """Path of the service's log, which has one JSON object per line."""
+
+
+class Endpoints(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The monitoring endpoints of a running fleet. Its orchestrator writes them at startup."""
+
+    status: str
+    """URL of a ``FleetStatus`` as JSON."""
+    links: tuple[str, ...]
+    """URLs of the proxies' Prometheus metrics: requests, errors and latency of each link."""
+    services: dict[ServiceName, ServiceEndpoints]
+
+
+def read_endpoints(path: Path) -> Endpoints:
+    """Read the endpoints file of a running fleet.
+
+    Raises:
+        Malformed: The file is missing or invalid.
+    """
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=Endpoints)
+    except OSError as error:
+        raise Malformed(f"{path}: no endpoints: {error.strerror}; is the fleet up?") from None
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise Malformed(f"{path}: {error}; start the fleet anew") from None

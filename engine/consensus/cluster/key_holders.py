@@ -1,0 +1,83 @@
+"""Applies an epoch's changes to key holders: notifiers, operator roles, nodes, invitations. No I/O."""
+
+from collections.abc import Collection, Iterable
+
+import msgspec
+
+from engine.consensus.cluster.effective_policy import Amendments, Invitation, JoinToken, Posted
+from engine.core.types import (
+    Accepted,
+    Appointed,
+    AuthorId,
+    Dismissed,
+    Enrolled,
+    Invited,
+    JoinTokenCreated,
+    Moved,
+    NodeJoined,
+    Post,
+)
+
+
+class KeyIssuer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="key-issuer"):
+    """Record of who issued the key of ``name``. It follows the issuing command in an epoch's changes."""
+
+    SINCE = 4
+    name: AuthorId
+    issuer: AuthorId
+    """An operator, or the join token that a node used."""
+
+
+def with_people(  # noqa: C901 -- one case for each order
+    due: Amendments, orders: Iterable[object], expired: Collection[AuthorId]
+) -> Amendments:
+    """Return ``due`` with the key changes in ``orders`` applied and the ``expired`` invitations removed."""
+    speakers, duties, posts = dict(due.speakers), dict(due.duties), dict(due.posts)
+    invitations, tokens = dict(due.invitations), dict(due.join_tokens)
+    places, issuers = dict(due.places), dict(due.issuers)
+
+    def void(names: Iterable[AuthorId]) -> None:
+        """Remove the invitations and join tokens among ``names``. An accepted key stays valid."""
+        for name in [it for it in names if it in invitations or it in tokens]:
+            for held in (invitations, tokens, issuers):
+                held.pop(name, None)
+
+    for it in orders:
+        match it:
+            case Appointed(duty=None):
+                speakers[it.name] = it.public_key
+            case Appointed(duty=duty) if duty is not None:
+                duties[it.name] = duty
+            case Enrolled():
+                posts[it.name] = Posted(it.post, it.public_key)
+                places[it.name] = it.place
+            case NodeJoined():
+                posts[it.name] = Posted(Post.HANDS, it.public_key)
+                places[it.name] = it.name
+            case Moved():
+                places[it.name] = it.place
+            case Invited():
+                invitations[it.name] = Invitation(it.public_key, it.duty, it.until_ms)
+            case JoinTokenCreated():
+                tokens[it.name] = JoinToken(it.public_key, it.mode, it.until_ms)
+            case KeyIssuer():
+                issuers[it.name] = it.issuer
+            case Accepted() if it.name in invitations:
+                duties[it.name] = invitations.pop(it.name).duty
+            case Dismissed():
+                for held in (speakers, duties, posts, invitations, tokens, places, issuers):
+                    held.pop(it.name, None)
+                void(name for name, issuer in issuers.items() if issuer == it.name)
+            case _:
+                pass
+    void(expired)
+    return msgspec.structs.replace(
+        due,
+        speakers=speakers,
+        duties=duties,
+        posts=posts,
+        invitations=invitations,
+        join_tokens=tokens,
+        issuers=issuers,
+        places={name: place for name, place in places.items() if place},
+    )

@@ -1,0 +1,275 @@
+"""The changes pending for the next epoch, and the configuration that results from them. No I/O."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+import msgspec
+
+from engine.consensus.cluster.catalogues import ordered_catalogue, require_known
+from engine.consensus.cluster.effective_policy import Amendments, newcomer
+from engine.consensus.cluster.epoch_config import (
+    Amended,
+    Charter,
+    Enacted,
+    amendments_of,
+    are_enough,
+    catalogue_of,
+)
+from engine.consensus.cluster.fleet_edits import edited as apply_edits
+from engine.consensus.cluster.fleet_edits import ordered_edits
+from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec, ordered_fleet
+from engine.consensus.cluster.genesis import Genesis, Member
+from engine.consensus.cluster.join_tokens import fleet_with_node
+from engine.consensus.cluster.key_holders import KeyIssuer, with_people
+from engine.consensus.cluster.policy import Rules, ordered_rules
+from engine.core.codec import Malformed
+from engine.core.signing import Verifier
+from engine.core.types import (
+    Accepted,
+    AgentId,
+    Appointed,
+    Arranged,
+    AuthorId,
+    Configured,
+    Digest,
+    Dismissed,
+    Edited,
+    Enrolled,
+    Expired,
+    Invited,
+    JoinTokenCreated,
+    Moved,
+    NodeJoined,
+    Replaced,
+    Sighted,
+    Upgraded,
+)
+
+AGAIN = "order it again"
+"""Phrase in a rejection that marks a command as worth retrying in the next epoch."""
+USED = "this invitation is used, withdrawn or over"
+
+
+class Seen(NamedTuple):
+    """One agent's report of a new service or an expiry. f+1 matching reports make it a change."""
+
+    agent: AuthorId
+    sighted: Sighted | Expired
+
+
+Order = (
+    Replaced
+    | Configured
+    | Arranged
+    | Appointed
+    | Dismissed
+    | Upgraded
+    | Edited
+    | Enrolled
+    | Moved
+    | Invited
+    | Accepted
+    | JoinTokenCreated
+    | NodeJoined
+)
+"""A configuration change that an operator, an invitee or a joining node submits."""
+Change = Order | Sighted | Expired
+"""Any operation that can change the epoch configuration."""
+
+
+class Ordered:
+    """The changes that operators and agents submitted in one epoch, and the resulting epoch boundary."""
+
+    def __init__(
+        self, constitution: Genesis, verifier: Verifier, period: int, used: Iterable[bytes] = ()
+    ) -> None:
+        """Start the epoch of ``constitution`` with no pending changes.
+
+        ``period`` is the number of entries between checkpoints. ``used`` holds the keys of all
+        earlier epochs.
+
+        Raises:
+            Malformed: The epoch uses the format of a newer release.
+        """
+        self.constitution = constitution
+        self.catalogue = catalogue_of(constitution)
+        require_known(self.catalogue)
+        self.period = period
+        self.ordered: list[Order | Seen | KeyIssuer] = []
+        """The accepted changes and the agents' reports, in log order."""
+        self.first = 0
+        """The number of the entry with the first change, or 0 if there is none yet."""
+        self.verifier = verifier
+        self.used = {*used, *constitution.author_keys().values()}
+        """All keys that were ever active or pending. None of them may be reused."""
+
+    def resume(
+        self, ordered: Iterable[Order | Seen | KeyIssuer], first: int, used: Iterable[bytes]
+    ) -> None:
+        """Restore the changes that were accepted earlier in this epoch."""
+        self.ordered, self.first = list(ordered), first
+        self.used.update(used)
+
+    # --- pending changes --------------------------------------------------------------------------
+
+    @property
+    def orders(self) -> list[Order]:
+        """The pending changes, without the agents' reports and the key issuer records."""
+        return [it for it in self.ordered if not isinstance(it, Seen | KeyIssuer)]
+
+    @property
+    def pending(self) -> dict[AgentId, Replaced]:
+        """The pending key replacements by agent. A later one overrides an earlier one."""
+        return {it.agent: it for it in self.orders if isinstance(it, Replaced)}
+
+    @property
+    def rules(self) -> Rules | None:
+        """The most recently submitted policy rules, or None if there are none."""
+        found = [it.rules for it in self.orders if isinstance(it, Configured)]
+        return ordered_rules(found[-1]) if found else None
+
+    @property
+    def joining(self) -> tuple[ServiceSpec, ...]:
+        """The new services that f+1 agents reported identically, so at least one honest agent did."""
+        found = {it.service: it for it in self._agreed if isinstance(it, Sighted)}
+        return tuple(map(newcomer_in, found.values()))
+
+    @property
+    def expired(self) -> frozenset[AuthorId]:
+        """The invitations and join tokens that f+1 agents reported as expired."""
+        return frozenset(it.name for it in self._agreed if isinstance(it, Expired))
+
+    @property
+    def _agreed(self) -> list[Sighted | Expired]:
+        voices: dict[Sighted | Expired, set[AuthorId]] = {}
+        for it in self.ordered:
+            if isinstance(it, Seen):
+                voices.setdefault(it.sighted, set()).add(it.agent)
+        return [it for it, who in voices.items() if are_enough(who, self.constitution)]
+
+    @property
+    def boundary(self) -> int | None:
+        """The number of this epoch's last entry, or None while no change is pending.
+
+        It is the first checkpoint at least one full window after the first change. A replica that
+        could vote on a higher number has therefore already executed the change, and knows that it
+        must not.
+        """
+        if not self.first:
+            return None
+        due = self.first + 2 * self.period
+        return -(-due // self.period) * self.period
+
+    # --- the next epoch -------------------------------------------------------------------------
+
+    def charter(self, chain: bytes) -> Charter:
+        """Build the next epoch's configuration. ``chain`` is the chain digest after this epoch's last entry."""
+        now, boundary, pending = self.constitution, self.boundary, self.pending
+        assert boundary is not None, "an epoch ends only when something changes"
+        members = tuple(
+            Member(it.id, it.role, pending[it.id].public_key if it.id in pending else it.public_key)
+            for it in now.agents
+        )
+        due = self.due
+        return Charter(
+            name=now.name,
+            nonce=now.nonce,
+            epoch=now.epoch + 1,
+            n=now.n,
+            f=now.f,
+            agents=members,
+            operators=self.operators,
+            actuator=now.actuator,
+            probe=now.probe,
+            policy=now.policy if due.rules is None else due.rules.digest,
+            catalogue=now.catalogue if due.catalogue is None else due.catalogue.digest,
+            manifest=now.manifest if due.fleet is None else due.fleet.digest,
+            founded=now.cluster,
+            after=boundary,
+            begins=self._beginning(Digest(chain), due),
+        )
+
+    @property
+    def due(self) -> Amendments:
+        """All changes since bootstrap that will be in effect in the next epoch."""
+        due = self.ordered_so_far
+        due = msgspec.structs.replace(due, joined=(*due.joined, *self.joining))
+        return with_people(due, self.ordered, self.expired)
+
+    @property
+    def ordered_so_far(self) -> Amendments:
+        """The next epoch's rules, catalogue and fleet, without the services discovered in this epoch."""
+        due = amendments_of(self.constitution)
+        if self.rules is not None:
+            due = msgspec.structs.replace(due, rules=self.rules)
+        for it in self.orders:
+            match it:
+                case Upgraded():
+                    due = msgspec.structs.replace(due, catalogue=ordered_catalogue(it.catalogue))
+                case Arranged():
+                    due = msgspec.structs.replace(due, fleet=ordered_fleet(it.fleet), joined=())
+                case Edited():
+                    due = msgspec.structs.replace(due, fleet=fleet_after(it, due), joined=())
+                case JoinTokenCreated() if due.fleet is None:
+                    due = msgspec.structs.replace(due, fleet=ordered_fleet(it.founding))
+                case NodeJoined():
+                    due = msgspec.structs.replace(due, fleet=fleet_after_join(it, due), joined=())
+                case _:
+                    pass
+        if due.catalogue == self.catalogue:
+            # A change that was submitted and then reverted has no effect.
+            due = msgspec.structs.replace(due, catalogue=amendments_of(self.constitution).catalogue)
+        return due
+
+    @property
+    def operators(self) -> dict[AuthorId, bytes]:
+        """The operators of the next epoch, with their public keys."""
+        operators = dict(self.constitution.operators)
+        for it in self.orders:
+            if isinstance(it, Accepted) or (isinstance(it, Appointed) and it.duty is not None):
+                operators[it.name] = it.public_key
+            elif isinstance(it, Dismissed):
+                operators.pop(it.name, None)
+        return operators
+
+    def _beginning(self, chain: Digest, due: Amendments) -> Digest | Amended | Enacted:
+        if due == Amendments():
+            return chain
+        if self.catalogue.fold == 1 and due.rules is not None and due.catalogue is None:
+            return Amended(chain, due.rules)
+        return Enacted(chain, due)
+
+
+def fleet_after(edited: Edited, due: Amendments) -> Manifest:
+    """Return the pending fleet in ``due`` with the edits of ``edited`` applied.
+
+    Raises:
+        Malformed: An edit's old value no longer matches.
+    """
+    edits = ordered_edits(edited.edits)
+    # The epoch configuration has no fleet before the first change, so the command carries the
+    # initial one.
+    founding = due.fleet if due.fleet is not None else ordered_fleet(edits.fleet)
+    return apply_edits(due.fleet_in(founding), edits.edits)
+
+
+def fleet_after_join(joined: NodeJoined, due: Amendments) -> Manifest:
+    """Return the pending fleet in ``due`` plus the services of the joining node.
+
+    Raises:
+        Malformed: The node cannot add these services.
+    """
+    assert due.fleet is not None, "the order for a join token brings the fleet into the charter"
+    return fleet_with_node(due.fleet_in(due.fleet), joined, due.join_tokens[joined.token].mode)
+
+
+def newcomer_in(sighted: Sighted) -> ServiceSpec:
+    """Return the manifest entry for a service that an agent discovered.
+
+    Raises:
+        Malformed: The service name is invalid.
+    """
+    try:
+        return newcomer(sighted.service, sighted.kind, sighted.release, sighted.shown)
+    except msgspec.ValidationError as error:
+        raise Malformed(f"no name for a service: {error}") from None

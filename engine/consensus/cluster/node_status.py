@@ -1,0 +1,108 @@
+"""Signed messages in which a node publishes its freeze state and its version. No I/O.
+
+These messages never enter the ledger. Readers ignore unknown fields, so a later release may add some.
+"""
+
+from collections.abc import Mapping
+from typing import Annotated, TypeVar
+
+import msgspec
+
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
+from engine.consensus.cluster.genesis import ACTUATOR, Genesis
+from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
+from engine.core.signing import Domain, Signer, Verifier
+from engine.core.types import AuthorId, Digest, Post, Signed
+
+__all__ = [
+    "FREEZE_SUBJECT",
+    "INFO_SUBJECT",
+    "FreezeStatus",
+    "NodeInfo",
+    "actuator_keys",
+    "node_name",
+    "read_status",
+    "sign_status",
+]
+
+FREEZE_SUBJECT = "frozen"
+INFO_SUBJECT = "node"
+"""The first token of each bus subject. The second token is the author."""
+MAX_FREEZE_BYTES = 1_024
+"""A signed freeze takes about 250 bytes."""
+
+_Version = Annotated[str, msgspec.Meta(pattern=r"\A[0-9A-Za-z.+-]{1,40}\Z")]
+
+
+class FreezeStatus(msgspec.Struct, frozen=True, tag="freeze-status"):
+    """The freeze state of one actuator."""
+
+    cluster: Digest
+    author: AuthorId
+    frozen: bool
+    counter: int
+    """The counter of the newest freeze or unfreeze that it applied, in Unix milliseconds."""
+    freeze: Annotated[bytes, msgspec.Meta(max_length=MAX_FREEZE_BYTES)] = b""
+    """The signed freeze that is active, for actuators that missed it."""
+
+    def confirms(self, *, frozen: bool, counter: int) -> bool:
+        """Check whether the actuator has applied the freeze or unfreeze with this counter."""
+        return self.frozen == frozen and self.counter >= counter
+
+
+class NodeInfo(msgspec.Struct, frozen=True, tag="node-info"):
+    """The version of a node or an external monitor, and how it controls its services."""
+
+    cluster: Digest
+    author: AuthorId
+    version: _Version
+    bindings: Annotated[dict[str, bytes], msgspec.Meta(max_length=MAX_SERVICES)] = {}
+    """Each service's binding as JSON, so that one of an unknown kind does not hide the others."""
+
+
+Status = TypeVar("Status", FreezeStatus, NodeInfo)
+
+
+def actuator_keys(constitution: Genesis) -> Mapping[AuthorId, bytes]:
+    """Return the key of each process that can act: the engine's actuator and each node's."""
+    posts = amendments_of(constitution).posts
+    nodes = {name: it.public_key for name, it in posts.items() if it.post is Post.HANDS}
+    return {ACTUATOR: constitution.actuator, **nodes}
+
+
+def node_name(author: AuthorId) -> str:
+    """Return the name under which users see the host of ``author``."""
+    return "engine" if author == ACTUATOR else author
+
+
+def sign_status(status: FreezeStatus | NodeInfo, signer: Signer) -> bytes:
+    """Return ``status`` as an encoded ``Signed``."""
+    payload = msgspec.msgpack.encode(status)
+    return encode(Signed(payload, signer.sign(Domain.NODE_STATUS, payload)))
+
+
+def read_status(
+    raw: bytes, kind: type[Status], constitution: Genesis, verifier: Verifier
+) -> Status:
+    """Return the status in ``raw`` after checking its signature.
+
+    Raises:
+        Malformed: it is not a status of this kind from a member of this cluster.
+    """
+    if len(raw) > MAX_FRAME_BYTES:
+        raise Malformed(f"a node status of {len(raw)} bytes is too large")
+    signed = decode(raw, Signed)
+    try:
+        status = msgspec.msgpack.decode(signed.payload, type=kind)
+    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
+        raise Malformed(f"invalid node status: {error}") from None
+    key = actuator_keys(constitution).get(status.author)
+    if key is None and kind is NodeInfo:
+        monitor = amendments_of(constitution).posts.get(status.author)
+        key = monitor.public_key if monitor is not None else None
+    if key is None or status.cluster != constitution.cluster:
+        raise Malformed(f"{status.author[:64]!r} is not a node of this cluster")
+    if not verifier.verify(key, Domain.NODE_STATUS, signed.payload, signed.signature):
+        raise Malformed("the signature does not verify")
+    return status

@@ -1,0 +1,200 @@
+"""Requests that an operator sends directly to a running engine, and the engine's responses.
+
+A request is signed with the operator's key in a separate signature domain and bypasses the log. It
+can make the engine start a successor process, but only the log decides whether that process becomes
+an agent (``Replaced``) and which policy is in effect.
+"""
+
+from typing import Any, cast
+
+import msgspec
+
+from engine.consensus.cluster.effective_policy import JoinToken
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules
+from engine.core.codec import Malformed, decode, encode
+from engine.core.signing import Domain, Signer, Verifier
+from engine.core.types import AgentId, AuthorId, CommandId, Digest, Duty, ServiceName, Signed
+
+FRESH_MS = 60_000
+"""Older requests are rejected, so that a recorded request cannot be replayed later."""
+
+
+class Wished(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """The fields of every request: the cluster, the operator and the time."""
+
+    cluster: Digest
+    operator: AuthorId
+    at_ms: int
+    """The time on the operator's clock, in Unix milliseconds."""
+
+
+class SuccessorWanted(Wished, frozen=True, tag="successor-wanted"):
+    """Request to start a replacement process with a new key. It waits until the log activates the key."""
+
+    agent: AgentId
+
+
+class OrderGiven(Wished, frozen=True, tag="order-given"):
+    """Request to pass a signed submission on to consensus."""
+
+    submission: bytes
+
+
+class StandingWanted(Wished, frozen=True, tag="standing-wanted"):
+    """Request for the progress of an agent's replacement."""
+
+    agent: AgentId
+
+
+class PolicyWanted(Wished, frozen=True, tag="policy-wanted"):
+    """Request for the active policy and the pending one."""
+
+
+class LawWanted(Wished, frozen=True, tag="law-wanted"):
+    """Request for the current configuration and the outcome of ``command``."""
+
+    command: CommandId
+
+
+class ReleaseWanted(Wished, frozen=True, tag="release-wanted"):
+    """Request to restart the engine and its agents with a release that is already on disk."""
+
+    release: str
+    """The release to run. If empty, they restart unconditionally with the installed release."""
+
+
+class ReadingWanted(Wished, frozen=True, tag="reading-wanted"):
+    """Request to run a read-only command and return its output to an operator on another machine."""
+
+    words: tuple[str, ...]
+    minutes_east: int
+    """The operator's UTC offset in minutes, so that times are shown in local time."""
+    columns: int = 0
+    """Width of the operator's terminal, or 0 if there is none."""
+
+
+Wish = (
+    SuccessorWanted
+    | OrderGiven
+    | StandingWanted
+    | PolicyWanted
+    | LawWanted
+    | ReleaseWanted
+    | ReadingWanted
+)
+
+
+class Standing(msgspec.Struct, frozen=True):
+    """The progress of an agent's replacement, as the engine reports it."""
+
+    epoch: int
+    executed: int
+    """The number of the newest entry in the engine's copy of the ledger."""
+    public_key: bytes
+    """The agent's key in this epoch."""
+    boundary: int = 0
+    """The number of this epoch's last entry, or 0 while no change is pending."""
+    pending_key: bytes = b""
+    """The agent's key in the next epoch, if a replacement is pending."""
+    generation: int = 0
+    """The generation number of the waiting successor, or 0 if there is none."""
+    ready: bool = False
+    """Whether the active agent reports that it is ready."""
+    convicted: tuple[AgentId, ...] = ()
+    fault_budget: int = 0
+    """How many more agents may fail: f minus those that are quarantined or down."""
+    objection: str = ""
+    """Why the latest command about this agent was rejected. Empty if it was accepted."""
+
+
+class LawStanding(msgspec.Struct, frozen=True):
+    """The cluster's current configuration, and the outcome of the requested command."""
+
+    epoch: int
+    executed: int
+    """The number of the newest entry in the engine's copy of the ledger."""
+    boundary: int
+    """The number of this epoch's last entry, or 0 while no change is pending."""
+    fold: int
+    """The cluster's format version."""
+    fleet: Manifest
+    older: tuple[AgentId, ...] = ()
+    """The agents whose release does not support the newest format."""
+    paused: dict[ServiceName, int] = {}
+    """By service, the end of its maintenance window in Unix milliseconds."""
+    answered: bool = False
+    """Whether the requested command is in the log."""
+    objection: str = ""
+    """Why the requested command was rejected. Empty if it was accepted."""
+    ordered_in: int | None = None
+    """The epoch in which the requested command entered the log. That epoch may have ended since."""
+    policy: str = ""
+    """The policy's mode for each risk level, as text."""
+    results: dict[str, tuple[bool, ...]] = {}
+    """By service and action, whether each recent execution fixed the problem, oldest first."""
+    catalogue: bytes = b""
+    """The active catalogue, encoded."""
+    founding: bytes = b""
+    """The encoded initial manifest, which a fleet edit must include. Empty after the first fleet change."""
+    people: dict[AuthorId, Duty] = {}
+    """The current operators and their roles."""
+    invited: dict[AuthorId, int] = {}
+    """By invitee, when the invitation expires, in Unix milliseconds."""
+    posts: dict[AuthorId, str] = {}
+    """The node of each executor and external monitor."""
+    agents: dict[AgentId, str] = {}
+    """The node of each agent. Empty for the engine's own node."""
+    issuers: dict[AuthorId, AuthorId] = {}
+    """By key holder, the operator or join token that issued the key, if the ledger records it."""
+    join_tokens: dict[AuthorId, JoinToken] = {}
+    node_keys: dict[AuthorId, bytes] = {}
+    """The public key of each node that can execute actions."""
+
+
+class PolicyStanding(msgspec.Struct, frozen=True):
+    """The active policy and the pending one, as the engine reports them."""
+
+    epoch: int
+    executed: int
+    """The number of the newest entry in the engine's copy of the ledger."""
+    policy: Digest
+    """Digest of the active policy, as it appears in certificates."""
+    rules: Rules
+    """The active policy without its escalation section, which is not in the log and may hold secrets."""
+    since_epoch: int
+    since_entry: int
+    """The first entry to which the active policy applies."""
+    pending: Rules | None = None
+    """The policy of the next epoch, if a change is pending."""
+    boundary: int = 0
+    """The number of this epoch's last entry, or 0 while no change is pending."""
+    answered: CommandId = CommandId("")
+    """The latest policy change command that the engine has seen in the log."""
+    objection: str = ""
+    """Why the latest policy change was rejected. Empty if it was accepted."""
+
+
+def signed_wish(wish: Wish, signer: Signer) -> bytes:
+    """Sign the request ``wish`` and return it as an encoded ``Signed``."""
+    payload = encode(wish)
+    return encode(Signed(payload, signer.sign(Domain.WISH, payload)))
+
+
+def read_wish(raw: bytes, constitution: Genesis, verifier: Verifier, now_ms: int) -> Wish:
+    """Decode the request in ``raw``, and check that an operator of this cluster signed it recently.
+
+    Raises:
+        Malformed: The request is invalid, unauthorized or expired. The message gives the reason.
+    """
+    signed = decode(raw, Signed)
+    wish = decode(signed.payload, cast("type[Wish]", cast("Any", Wish)))
+    key = constitution.operators.get(wish.operator)
+    if key is None or wish.cluster != constitution.cluster:
+        raise Malformed("not of an operator of this cluster")
+    if not verifier.verify(key, Domain.WISH, signed.payload, signed.signature):
+        raise Malformed("the signature does not verify")
+    if abs(now_ms - wish.at_ms) > FRESH_MS:
+        raise Malformed("too old, or from a clock that is wrong; say it again")
+    return wish

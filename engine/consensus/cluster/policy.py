@@ -1,0 +1,193 @@
+"""The policy file: the swarm's autonomy, time limits and rate limits. The genesis pins it.
+
+Later policy changes are stored in the epoch configuration (``engine.consensus.cluster.epoch_changes``).
+"""
+
+import json
+from pathlib import Path
+from typing import Annotated
+from urllib.parse import urlsplit
+
+import msgspec
+
+from engine.core.codec import Malformed, decode, digest_of, encode
+from engine.core.io.toml_files import tables_in
+from engine.core.types import Digest, Policy, Risk
+
+
+class Automation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The automation mode (observe, ask or auto) for each risk level."""
+
+    low: Policy = Policy.AUTO
+    medium: Policy = Policy.ASK
+    high: Policy = Policy.ASK
+
+    def mode(self, risk: Risk) -> Policy:
+        """Return the mode for ``risk``."""
+        return {Risk.LOW: self.low, Risk.MEDIUM: self.medium, Risk.HIGH: self.high}[risk]
+
+
+def automation_for(mode: Policy, most: Automation | None = None) -> Automation:
+    """Return ``mode`` for every risk level, except where ``most`` is stricter."""
+    most = most or Automation(Policy.AUTO, Policy.AUTO, Policy.AUTO)
+    return Automation(*(it.stricter(mode) for it in (most.low, most.medium, most.high)))
+
+
+Count = Annotated[int, msgspec.Meta(ge=1, le=1_000)]
+Span = Annotated[int, msgspec.Meta(ge=100, le=24 * 3_600_000)]
+"""A duration in milliseconds, from 0.1 seconds to one day."""
+
+
+class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Limits on the number of actions."""
+
+    attempts: Count = 4
+    """Maximum number of remediation attempts in one incident before it is escalated."""
+    repeats: Count = 1
+    """Maximum number of times that one action may be tried on the same process instance in one incident."""
+    actions_per_ten_minutes: Count = 8
+    """The actuator's rate limit across all its actions. Further actions wait for an operator."""
+
+
+class Spans(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """How long a decided plan may still be executed, in milliseconds."""
+
+    auto_ms: Span = 60_000
+    """How far in the future a plan's ``not_after_ms`` may be when an agent signs it."""
+    ask_ms: Span = 900_000
+    """How far in the future ``not_after_ms`` may be for a plan that needs an operator's approval."""
+    undo_ms: Span = 300_000
+    """How long after an action the agents may trigger its undo. An operator can do so at any time."""
+
+    def of(self, mode: Policy) -> int:
+        """Return the plan lifetime for ``mode``."""
+        return self.ask_ms if mode is Policy.ASK else self.auto_ms
+
+
+class Patience(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """How long an agent waits for each step, by its own monotonic clock, before it submits ``Elapsed``."""
+
+    corroborate_ms: Span = 15_000
+    diagnose_ms: Span = 10_000
+    propose_ms: Span = 5_000
+    assess_ms: Span = 5_000
+    certify_ms: Span = 8_000
+    recover_ms: Span = 30_000
+
+
+class Handover(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """How incidents that the swarm cannot fix are escalated. If both are set, command and webhook both run."""
+
+    command: tuple[str, ...] = ()
+    """Program and arguments, run without a shell. It receives one JSON object on standard input."""
+    webhook: str = ""
+    """URL that receives the incident as JSON by POST. It must use HTTPS, or HTTP on localhost."""
+    within_ms: int = 10_000
+    """How long the command or the webhook may take before it counts as failed."""
+
+    def __post_init__(self) -> None:
+        """Reject settings that would fail at the time of an escalation."""
+        if self.command and not self.command[0]:
+            raise ValueError("handover.command names no program")
+        parts = urlsplit(self.webhook)
+        near = parts.scheme == "http" and parts.hostname in {"127.0.0.1", "::1", "localhost"}
+        if self.webhook and not (parts.hostname and (parts.scheme == "https" or near)):
+            raise ValueError("handover.webhook must be https, or http on this machine")
+        if not 0 < self.within_ms <= 60_000:
+            raise ValueError("handover.within_ms must be 1 to 60000")
+
+
+class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The contents of the policy file."""
+
+    automation: Automation = Automation()
+    limits: Limits = Limits()
+    spans: Spans = Spans()
+    patience: Patience = Patience()
+    handover: Handover = Handover()
+
+    @property
+    def digest(self) -> Digest:
+        """The digest that the genesis pins and that every certificate includes."""
+        return digest_of("policy", self.encoded)
+
+    @property
+    def encoded(self) -> bytes:
+        """The canonical bytes that are signed and hashed."""
+        return encode(self)
+
+    @property
+    def ordered(self) -> "Rules":
+        """The part of the policy that may be stored in the log: everything except the escalation settings."""
+        return msgspec.structs.replace(self, handover=Handover())
+
+    def in_words(self) -> str:
+        """Return the modes as text, such as ``low auto, medium ask, high ask``."""
+        modes = self.automation
+        return f"low {modes.low}, medium {modes.medium}, high {modes.high}"
+
+
+def changes_in_words(before: Rules, after: Rules) -> tuple[str, ...]:
+    """Describe each changed setting, such as ``automation.medium auto (was ask)``. Ignore escalation."""
+    old: dict[str, dict[str, object]] = msgspec.to_builtins(before.ordered)
+    new: dict[str, dict[str, object]] = msgspec.to_builtins(after.ordered)
+    return tuple(
+        f"{section}.{name} {value} (was {old[section][name]})"
+        for section, values in new.items()
+        for name, value in values.items()
+        if value != old[section][name]
+    )
+
+
+DRILL_RULES = Rules(automation=Automation(low=Policy.AUTO, medium=Policy.AUTO, high=Policy.AUTO))
+"""Policy for drills and for instances without a terminal: auto for all risk levels."""
+DRY_RULES = Rules(
+    automation=Automation(low=Policy.OBSERVE, medium=Policy.OBSERVE, high=Policy.OBSERVE)
+)
+"""Policy for a dry run: plans are reported, but nothing is changed."""
+
+
+MAX_ORDERED_BYTES = 2048
+"""Size limit for a policy in the log, which keeps it forever. The largest valid one is about 400 bytes."""
+
+
+def ordered_rules(data: bytes) -> Rules:
+    """Decode and validate the policy rules that an operator submitted.
+
+    Escalation settings are rejected. A webhook URL is often a secret, which the log would keep
+    forever, and only the owner of the engine's machine may choose a program to run there.
+
+    Raises:
+        Malformed: The data is not a policy, or includes escalation settings.
+    """
+    if len(data) > MAX_ORDERED_BYTES:
+        raise Malformed(f"{len(data)} bytes; {MAX_ORDERED_BYTES} are allowed")
+    rules = decode(data, Rules)
+    if rules != rules.ordered:
+        raise Malformed("handover: how people are told is not ordered in the log")
+    return rules
+
+
+def read_rules(path: Path) -> Rules:
+    """Read the policy rules from a TOML file.
+
+    Raises:
+        Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
+    """
+    try:
+        return msgspec.convert(tables_in(path), Rules)
+    except OSError as error:
+        raise Malformed(f"{path}: cannot read the policy: {error.strerror}") from None
+    except msgspec.ValidationError as error:
+        raise Malformed(f"{path}: {error}; modes are observe, ask and auto") from None
+
+
+def write_rules(rules: Rules, path: Path) -> None:
+    """Write ``rules`` as TOML that ``read_rules`` reads back as the same value."""
+    lines: list[str] = []
+    for section, values in msgspec.to_builtins(rules).items():
+        lines.append(f"[{section}]")
+        # Strings, numbers and lists of strings have the same syntax in TOML and JSON.
+        lines += [f"{k} = {json.dumps(v, ensure_ascii=False)}" for k, v in values.items()]
+        lines.append("")
+    path.write_text("\n".join(lines))

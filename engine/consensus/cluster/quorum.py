@@ -1,0 +1,85 @@
+"""Quorum arithmetic for n replicas, of which up to f may be Byzantine. No I/O.
+
+Two quorums must share at least f+1 replicas, and so at least one honest replica: 2q - n >= f + 1.
+The smallest such q is ``(n + f + 2) // 2``. For n = 3f + 1 that is the usual 2f + 1. For n = 5 and
+f = 1 it is four, because two quorums of three could overlap only in the Byzantine replica.
+"""
+
+from engine.core.codec import MAX_FRAME_BYTES
+from engine.core.types import Role
+
+CHECKPOINT_PERIOD = 64
+SHORT_PERIOD = 16
+"""A short checkpoint period, because a configuration change takes two to three periods to take effect."""
+NEW_VIEW_BYTES = MAX_FRAME_BYTES * 3 // 4
+"""Maximum size of a NEW-VIEW.
+
+An inconsistent NEW-VIEW is evidence, which must fit in a batch, and a batch with its certificate
+must fit in a frame.
+"""
+VOTE_BYTES = 220
+"""Upper bound on the bytes of one signed vote: signature 64, digest 32, cluster 32, tags and numbers."""
+
+
+def quorum_of(n: int, f: int) -> int:
+    """Return the smallest safe quorum for ``n`` replicas, of which ``f`` may be Byzantine.
+
+    Raises:
+        ValueError: No quorum is both safe and live for these numbers.
+    """
+    if f < 0 or n < 1:
+        raise ValueError(f"n = {n} replicas with f = {f} faults is no cluster")
+    quorum = (n + f + 2) // 2
+    if 2 * quorum - n < f + 1:
+        raise ValueError(f"quorums of {quorum} of {n} can meet in {f} liars alone")
+    if quorum > n - f:
+        raise ValueError(f"n = {n} cannot stay live with f = {f} faults: n must be at least 3f+1")
+    return quorum
+
+
+def checkpoint_period_of(n: int, f: int) -> int:
+    """Return the batches between checkpoints: 64, or fewer if a NEW-VIEW would otherwise be too large."""
+    return min(CHECKPOINT_PERIOD, most_checkpoint_period_of(n, f))
+
+
+def most_checkpoint_period_of(n: int, f: int) -> int:
+    """Return the longest checkpoint period for which a NEW-VIEW of ``n`` replicas fits its size limit.
+
+    A NEW-VIEW holds a quorum of VIEW-CHANGEs, each with proofs for up to two periods of batches.
+    """
+    return NEW_VIEW_BYTES // (2 * quorum_of(n, f) ** 2 * VOTE_BYTES)
+
+
+def most_replicas_of(checkpoint_period: int) -> int:
+    """Return the size of the largest cluster, at its maximum f, that can use this checkpoint period."""
+    n = 1
+    while most_checkpoint_period_of(n + 1, n // 3) >= checkpoint_period:
+        n += 1
+    return n
+
+
+def view_change_bytes_of(n: int, f: int) -> int:
+    """Return the size limit of a VIEW-CHANGE. A NEW-VIEW holds a quorum of them, and evidence two."""
+    return NEW_VIEW_BYTES // quorum_of(n, f)
+
+
+def weak_quorum_of(f: int) -> int:
+    """Return f + 1, the number of votes that includes at least one honest vote."""
+    return f + 1
+
+
+MOST_AGENTS = most_replicas_of(checkpoint_period=1) // len(Role) * len(Role)
+"""Maximum number of agents in a swarm, with equally many in each role.
+
+With more agents, a NEW-VIEW exceeds its size limit even with a checkpoint after every batch.
+"""
+
+
+def too_many(size: int, most: int = MOST_AGENTS) -> str:
+    """Return an error message if ``size`` agents are too many, or else an empty string."""
+    if size <= most:
+        return ""
+    return (
+        f"{size} agents are too many: what more than {most} say to change their primary would be "
+        "longer than anyone takes"
+    )

@@ -1,0 +1,40 @@
+"""Check of an action's track record on a service before it may run without approval. No I/O."""
+
+from collections.abc import Mapping, Sequence
+
+from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR
+
+ENOUGH = 3
+"""Number of consecutive successes on a service before an action may run there without approval."""
+
+Results = Mapping[str, Sequence[bool]]
+"""By service and action, whether each recent execution fixed the problem, oldest first."""
+
+
+def missing(results: Results, service: str, repair: str) -> str:
+    """Return why ``repair`` has not yet earned autonomy on ``service``, or an empty string if it has.
+
+    For the wildcard, every action that was ever run on the service must qualify. An action that is
+    new there still needs approval first.
+    """
+    here = {
+        name: found
+        for key, found in results.items()
+        for at, _, name in (key.partition(" "),)
+        if at == service and repair in (EVERY_REPAIR, name)
+    }
+    if not here:
+        what = "no repair" if repair == EVERY_REPAIR else repair
+        return f"{what} has been carried out there yet; {ENOUGH} must have helped"
+    return "; ".join(
+        f"{name} {in_words(found)} there, and must have helped {ENOUGH} times on end"
+        for name, found in here.items()
+        if sum(found[-ENOUGH:]) < ENOUGH
+    )
+
+
+def in_words(found: Sequence[bool]) -> str:
+    """Describe the results as text, such as ``has helped 2 of the last 3 times``."""
+    if len(found) == 1:
+        return "has helped once" if found[0] else "was done once and did not help"
+    return f"has helped {sum(found)} of the last {len(found)} times"

@@ -1,0 +1,82 @@
+"""Archiving of a ledger's oldest entries, and pruning of its oldest archives.
+
+Only the process that writes the ledger may use this module. After any crash, each entry is in
+exactly one place.
+"""
+
+import sqlite3
+from contextlib import suppress
+
+from engine.consensus.ledger import archives
+from engine.consensus.ledger.archives import Archived, Row, Shelf
+from engine.core.codec import encode
+
+MOST_FREE_PAGES = 4096
+"""Up to 16 MB of free pages stay in the SQLite file for reuse."""
+
+
+def archive(shelf: Shelf, begins: int, last: int) -> bool:
+    """Archive the oldest entries if there are enough up to ``last``. Return whether it did.
+
+    The ledger starts after entry ``begins``.
+
+    Raises:
+        OSError, sqlite3.Error: The write failed, and nothing was moved.
+    """
+    before = max(shelf.archived, begins)
+    if before + archives.AT_ONCE > last:
+        return False
+    archived = archives.write_archive(shelf.path, _next(shelf, before + 1))
+    database = shelf.database
+    # The archive is already synced, so it is safe to delete its entries from the ledger.
+    with database:
+        database.execute("BEGIN IMMEDIATE")
+        database.execute("INSERT INTO archives VALUES (?, ?, ?)", archived)
+        database.execute("DELETE FROM entries WHERE sequence_number <= ?", (archived.last,))
+    _give_back(database)
+    return True
+
+
+def _next(shelf: Shelf, first: int) -> list[Row]:
+    """Return the rows for one archive, starting at entry ``first``."""
+    rows: list[Row] = []
+    size = 0
+    for row in shelf.pages(first):
+        size += len(row.entry)
+        if rows and (size > archives.MOST_BYTES or len(rows) == archives.AT_ONCE):
+            break
+        rows.append(row)
+    return rows
+
+
+def _give_back(database: sqlite3.Connection) -> None:
+    """Shrink the SQLite file if it is mostly empty, as happens when a large ledger is first archived."""
+    (pages,), (free,) = (
+        database.execute(f"PRAGMA {name}").fetchone() for name in ("page_count", "freelist_count")
+    )
+    if free > max(MOST_FREE_PAGES, pages // 2):
+        with suppress(
+            sqlite3.OperationalError
+        ):  # Another process is copying the file. Try next time.
+            database.execute("VACUUM")
+
+
+def forget(shelf: Shelf, most: int) -> int:
+    """Delete all but the newest ``most`` archives. Return the number of entries deleted."""
+    database = shelf.database
+    rows = database.execute("SELECT first, last, file FROM archives ORDER BY first DESC").fetchall()
+    gone = [Archived(*row) for row in rows[most:]]
+    if not gone:
+        return 0
+    last = gone[0].last
+    begins = encode((last, shelf.rows(last, 1)[0].chain))
+    with database:
+        database.execute("BEGIN IMMEDIATE")
+        database.execute("INSERT OR REPLACE INTO meta VALUES ('begins', ?)", (begins,))
+        database.execute("DELETE FROM archives WHERE last <= ?", (last,))
+    # Delete all archive files that the ledger no longer lists, including leftovers of a killed
+    # process.
+    for path in shelf.path.with_suffix(".archive").iterdir():
+        if path.name[-12:].isdecimal() and int(path.name[-12:]) <= last:
+            path.unlink()
+    return last - gone[-1].first + 1

@@ -1,0 +1,39 @@
+"""Evidence checks that cover both consensus faults and contradicting assessments. No I/O."""
+
+from collections.abc import Sequence
+
+from engine.consensus import evidence as kinds
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.committee import Committee
+from engine.consensus.evidence import Evidence
+from engine.consensus.settings import settings_of
+from engine.consensus.state_machine.contradiction import contradiction
+from engine.core.signing import Verifier
+from engine.core.types import Convicted
+
+__all__ = ["convicts", "evidence_of", "is_proof"]
+
+
+def convicts(verifier: Verifier) -> kinds.Proof:
+    """Return a function that checks whether a ``Convicted`` operation has valid evidence."""
+    return kinds.convicts(verifier, contradiction=contradiction)
+
+
+def is_proof(evidence: Evidence, constitutions: Sequence[Genesis], verifier: Verifier) -> bool:
+    """Check whether ``evidence`` is valid in any of the cluster's epochs.
+
+    Evidence against a key stays valid after that key has been replaced.
+    """
+    by_key: dict[bytes | None, list[Committee]] = {}
+    for it in constitutions:
+        by_key.setdefault(it.agent_keys().get(evidence.culprit), []).append(Committee(it, verifier))
+    window = settings_of(constitutions[0]).window
+    return any(
+        kinds.is_evidence(evidence, committees, window, contradiction)
+        for committees in by_key.values()
+    )
+
+
+def evidence_of(operation: Convicted) -> Evidence:
+    """Return the evidence that ``operation`` carries."""
+    return Evidence(operation.culprit, operation.kind, operation.first, operation.second)

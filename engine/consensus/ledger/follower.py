@@ -1,0 +1,384 @@
+"""The non-voting follower of the log. It verifies entries, stores them in order and seals the head."""
+
+import asyncio
+import sqlite3
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+import structlog
+
+from engine.consensus.announce import Announced, LedgerFetch
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.commit_certificate import Seal, Unproven, check_entry, seal_from
+from engine.consensus.committee import Committee, OtherEpoch, Refused
+from engine.consensus.epochs import Epochs
+from engine.consensus.ledger.gaps import Gap
+from engine.consensus.ledger.sqlite import SqliteLedger
+from engine.consensus.messages import Status, Vote, decode_packet
+from engine.core.clock import Clock
+from engine.core.codec import Malformed, decode, encode
+from engine.core.interfaces import Bus
+from engine.core.signing import Verifier
+from engine.core.types import AgentId, AuthorId, Entry
+
+MOST_AHEAD = 64
+"""Maximum number of entries that are buffered because they arrived out of order."""
+LOOK_EVERY_S = 0.25
+FETCH_ENTRIES = 64
+MAX_UNSAVED_BYTES = 64 << 20
+"""Memory limit for verified entries while the ledger cannot be written: about 50,000 with five agents."""
+MAX_ENTRIES_PER_TURN = 256
+"""Maximum number of entries that are saved or reattached before other tasks get to run."""
+ALARM_AFTER_TURNS = 60
+"""How long writes may fail, or missing entries may not arrive, before operators are paged: 15 s.
+
+It is counted in loop iterations of ``LOOK_EVERY_S``, so that a process that was paused does not page.
+"""
+_NOTICE, _FIX = "ledger: ", ". Fix: "
+_STAMP = 8
+"""Size of the prefix of each Status on the bus: the sender's timestamp."""
+
+log = structlog.get_logger()
+
+
+class Follower:
+    """Verifies entries, puts them in order and builds the seal of the head. No I/O."""
+
+    def __init__(self, epochs: Epochs) -> None:
+        """Start after the head of ``epochs``, which this follower then owns and updates."""
+        self._epochs = epochs
+        self._ahead: dict[int, Entry] = {}
+        self._statuses: dict[int, tuple[Status, bytes]] = {}
+        self.refused = 0
+        """Number of entries and status messages that failed verification."""
+        self._further: set[AgentId] = set()
+        """The agents that sent a status for an epoch whose keys this follower does not have yet."""
+
+    @property
+    def head(self) -> tuple[int, bytes]:
+        """The number of the last accepted entry, and the chain digest after it."""
+        return self._epochs.head
+
+    @property
+    def constitution(self) -> Genesis:
+        """The epoch configuration that applies to the next entry."""
+        return self._epochs.constitution
+
+    def offer(self, entry: Entry) -> Sequence[Entry]:
+        """Verify ``entry``, and return the entries that can now be appended in order."""
+        number = entry.sequence_number
+        if number <= self.head[0] or number in self._ahead:
+            return ()
+        last = self._epochs.boundary
+        if number > self.head[0] + MOST_AHEAD or (last is not None and number > last):
+            return ()
+        try:
+            check_entry(entry, self._epochs.committee)
+        except Unproven:
+            self.refused += 1
+            return ()
+        self._ahead[number] = entry
+        taken = []
+        while (following := self._ahead.pop(self.head[0] + 1, None)) is not None:
+            if self._epochs.take(following):
+                # The buffered entries and statuses were signed with the keys of the old epoch.
+                self._ahead.clear()
+                self._statuses.clear()
+                self._further.clear()
+            taken.append(following)
+        return taken
+
+    def hear(self, agent: AgentId, frame: bytes) -> None:
+        """Record a replica's reported head from the status ``frame`` that ``agent`` sent."""
+        committee = self._epochs.committee
+        try:
+            status = committee.open(frame)
+        except OtherEpoch as error:
+            # The status cannot be verified. It only makes us fetch entries, which carry their own
+            # proof.
+            if error.epoch > committee.epoch and committee.place_of(agent) is not None:
+                self._further.add(agent)
+            return
+        except Refused:
+            self.refused += 1
+            return
+        if isinstance(status, Status):
+            self._statuses[status.replica] = (status, frame)
+
+    def seal(self) -> Seal | None:
+        """Return the seal of the current head, or None if no quorum has reported that head."""
+        frames = (frame for status, frame in self._statuses.values() if self._is_at_head(status))
+        return seal_from(frames, *self.head, self._epochs.committee)
+
+    def _is_at_head(self, status: Status) -> bool:
+        return (status.executed, status.chain) == self.head
+
+    def ahead(self) -> Sequence[AgentId]:
+        """Return the agents that report later entries than this follower has."""
+        places = sorted(
+            place for place, (it, _) in self._statuses.items() if it.executed > self.head[0]
+        )
+        ids = self._epochs.committee.ids
+        return [*(ids[place] for place in places), *sorted(self._further)]
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether more than f agents, and so an honest one, report later entries."""
+        return len(set(self.ahead())) > self._epochs.committee.f
+
+    @property
+    def is_current(self) -> bool:
+        """Whether enough agents have reported their heads to know that no entry is missing."""
+        return len(self._statuses) >= self._epochs.committee.quorum and not self.is_behind
+
+
+class LedgerFault(NamedTuple):
+    """Why a follower's ledger is incomplete, and what the operator can do."""
+
+    why: str
+    remedy: str
+
+    @property
+    def notice(self) -> str:
+        """The fault as a line for the console."""
+        return f"{_NOTICE}{self.why}{_FIX}{self.remedy}"
+
+
+def fault_in(notices: Iterable[str]) -> LedgerFault | None:
+    """Return the ledger fault among the notices of a running engine, or None."""
+    for notice in notices:
+        if notice.startswith(_NOTICE):
+            why, _, remedy = notice.removeprefix(_NOTICE).partition(_FIX)
+            return LedgerFault(why, remedy)
+    return None
+
+
+class _Receipt(NamedTuple):
+    """A verified entry, and when it was first received."""
+
+    entry: Entry
+    received_ns: int
+    received_ms: int
+
+
+def _size_of(entry: Entry) -> int:
+    return sum(map(len, entry.batch)) + sum(map(len, entry.commits))
+
+
+class LedgerFollower:
+    """Follows the log over the bus and stores it in a local ledger.
+
+    While the ledger cannot be written, verified entries are still delivered, so that an outage
+    still pages an operator. They are kept in memory and the write is retried. If the process exits
+    first, they are fetched again.
+    """
+
+    def __init__(
+        self,
+        bus: Bus,
+        genesis: Genesis,
+        verifier: Verifier,
+        store: SqliteLedger,
+        clock: Clock,
+        on_entry: Callable[[Entry, int], None],
+        *,
+        name: str = "engine",
+    ) -> None:
+        """Append each verified entry to ``store``, and pass it once to ``on_entry`` with its receipt time."""
+        committee = Committee(genesis, verifier)
+        self._bus = bus
+        self._store = store
+        self._clock = clock
+        self._on_entry = on_entry
+        self._name = name
+        self._agents = committee.ids
+        self._core = Follower(Epochs(committee, head=store.head, kept=store.epochs.kept()))
+        self._sealed = store.seal.sequence_number if store.seal is not None else -1
+        self._asked = 0
+        self._unsaved: deque[_Receipt] = deque()
+        self._unsaved_bytes = 0
+        self._undelivered: deque[_Receipt] = deque()
+        self._write_error = ""
+        self._failing_turns = 0
+        self._stalled_turns = 0
+        self._gap = self._find_gap()
+        self.is_complete = False
+        """Whether the ledger has caught up with the agents. A start, a failed write or a fault resets it."""
+        self.received_ms = 0
+        """Unix time at which the entry that was passed on last was first received."""
+
+    @property
+    def sealed(self) -> bool:
+        """Whether a quorum has confirmed the current head."""
+        return self._sealed == self._core.head[0]
+
+    @property
+    def fault(self) -> LedgerFault | None:
+        """The problem to page for, or None: writes keep failing, or missing entries do not arrive."""
+        if self._failing_turns >= ALARM_AFTER_TURNS:
+            effect = (
+                "it has stopped following the agents, so new incidents page nobody"
+                if self._is_full
+                else "it keeps new entries in memory, and stops reporting incidents when that is full"
+            )
+            return LedgerFault(
+                f"the engine cannot write its ledger ({self._write_error}): {effect}",
+                f"free space on the disk of {self._store.path.parent}, or repair the disk; "
+                "the engine then stores the entries by itself",
+            )
+        if self._stalled_turns < ALARM_AFTER_TURNS:
+            return None
+        missing = self._gap or f"entries after {self._core.head[0]} are missing"
+        return LedgerFault(
+            f"the engine cannot follow the ledger, so new incidents page nobody: {missing} "
+            "and no agent has sent a copy",
+            "check that the agents run and can reach the engine; "
+            "if they no longer have the entries, restore a backup",
+        )
+
+    @property
+    def _is_full(self) -> bool:
+        return self._unsaved_bytes >= MAX_UNSAVED_BYTES
+
+    async def run(self) -> None:
+        """Follow the log until cancelled."""
+        for agent in self._agents:
+            await self._bus.subscribe(f"ledger.{agent}", self._announced)
+            await self._bus.subscribe(f"head.{agent}", self._said)
+        if self._gap is not None:
+            log.warning("ledger_gap_found", first=self._gap.first, last=self._gap.last)
+        seen = self._core.head[0]
+        while True:
+            await asyncio.sleep(LOOK_EVERY_S)
+            self._save()
+            self._reattach()
+            self._check_progress()
+            # If the head moved since the last poll, announcements are arriving. Otherwise some may
+            # have been missed.
+            if self._core.head[0] == seen and not self._is_full:
+                await self._fetch()
+            seen = self._core.head[0]
+
+    def _check_progress(self) -> None:
+        is_waiting = (self._gap is not None or self._core.is_behind) and not self._is_full
+        self._stalled_turns = self._stalled_turns + 1 if is_waiting else 0
+        self._failing_turns = self._failing_turns + 1 if self._write_error else 0
+        if self._unsaved or self._gap is not None or self.fault is not None:
+            self.is_complete = False
+        elif self._core.is_current and self._store.next_detached(0) is None:
+            self.is_complete = True
+
+    def _find_gap(self) -> Gap | None:
+        """Return the entries that are missing between the head and the next detached entry."""
+        due = self._core.head[0] + 1
+        row = self._store.next_detached(due)
+        return None if row is None or row.number == due else Gap(due, row.number - 1)
+
+    def _reattach(self) -> None:
+        """Verify and accept the detached entries that directly follow the head."""
+        for _ in range(MAX_ENTRIES_PER_TURN):
+            due = self._core.head[0] + 1
+            row = self._store.next_detached(due)
+            if row is None or row.number != due or self._is_full:
+                break
+            with suppress(Malformed):
+                self._take(decode(row.entry, Entry))
+            if self._core.head[0] < due:
+                self._gap = Gap(due, due)  # The stored copy is damaged: an agent has to send it.
+                return
+        self._gap = self._find_gap()
+
+    async def _fetch(self) -> None:
+        ahead = self._core.ahead()
+        if ahead:
+            self._asked += 1
+            agent = ahead[self._asked % len(ahead)]
+            asked = LedgerFetch(agent, self._core.head[0] + 1, FETCH_ENTRIES)
+            await self._bus.publish(f"fetch.{self._name}", encode(asked))
+
+    def _announced(self, _subject: str, payload: bytes) -> None:
+        try:
+            announced = decode(payload, Announced)
+        except Malformed:
+            self._core.refused += 1
+            return
+        self._take(announced.entry)
+
+    def _take(self, offered: Entry) -> None:
+        if self._is_full:
+            return  # The entry is fetched again once the ledger can be written.
+        now = (self._clock.monotonic_ns(), self._clock.unix_ms())
+        for entry in self._core.offer(offered):
+            receipt = _Receipt(entry, *self._first_received(entry, now))
+            self._unsaved.append(receipt)
+            self._unsaved_bytes += _size_of(entry)
+            self._undelivered.append(receipt)
+            self._stalled_turns = 0
+        if not self._write_error:
+            self._save()
+        # Deliver from a queue, so that an exception for one entry does not skip the entries after
+        # it.
+        while self._undelivered:
+            entry, received_ns, self.received_ms = self._undelivered.popleft()
+            self._on_entry(entry, received_ns)
+        self._keep_seal()
+
+    def _first_received(self, entry: Entry, now: tuple[int, int]) -> tuple[int, int]:
+        """Return the receipt times of ``entry``. An entry in a gap is no newer than the entry after the gap."""
+        try:
+            row = self._store.next_detached(entry.sequence_number)
+        except sqlite3.Error as error:
+            log.warning("receipt_time_not_read", entry=entry.sequence_number, why=str(error))
+            return now
+        return now if row is None else (row.received_ns, row.received_ms)
+
+    def _save(self) -> None:
+        """Append the unsaved entries, oldest first. After a failure, the next turn of ``run`` retries."""
+        for _ in range(min(len(self._unsaved), MAX_ENTRIES_PER_TURN)):
+            entry, received_ns, received_ms = self._unsaved[0]
+            try:
+                self._store.append((entry,), received_ns, received_ms)
+            except (OSError, sqlite3.Error) as error:
+                if not self._write_error:
+                    log.error("ledger_not_written", entry=entry.sequence_number, why=str(error))
+                self._write_error, self.is_complete = str(error), False
+                return
+            self._unsaved.popleft()
+            self._unsaved_bytes -= _size_of(entry)
+            if self._write_error:
+                self._write_error = ""
+                log.warning("ledger_written_again", entry=entry.sequence_number)
+
+    @property
+    def constitution(self) -> Genesis:
+        """The epoch configuration that applies to the entry after the last stored one."""
+        return self._store.epochs.constitution
+
+    @property
+    def executed(self) -> int:
+        """The number of the last stored entry."""
+        return self._store.head[0]
+
+    def _said(self, subject: str, payload: bytes) -> None:
+        try:
+            packet = decode_packet(payload[_STAMP:])
+        except Malformed:
+            self._core.refused += 1
+            return
+        if isinstance(packet, Vote):
+            self._core.hear(AgentId(AuthorId(subject.split(".")[1])), packet.frame)
+            self._keep_seal()
+
+    def _keep_seal(self) -> None:
+        if self.sealed or self._unsaved:
+            return
+        seal = self._core.seal()
+        if seal is None:
+            return
+        # A seal only proves where the ledger ends. A failed write is retried on the next status
+        # message.
+        with suppress(OSError, sqlite3.Error):
+            self._store.keep_seal(seal)
+            self._sealed = seal.sequence_number

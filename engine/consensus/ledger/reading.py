@@ -1,0 +1,163 @@
+"""Read-only loading of untrusted ledgers, certificates and evidence for verification."""
+
+import json
+import sqlite3
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from engine.consensus.cluster.genesis import Genesis, objection_to
+from engine.consensus.commit_certificate import Seal
+from engine.consensus.committee import Committee
+from engine.consensus.epochs import Epochs
+from engine.consensus.evidence import Evidence
+from engine.consensus.ledger.archives import looking_at
+from engine.consensus.ledger.export import Export, Written, open_export
+from engine.consensus.ledger.gaps import all_entries
+from engine.core.codec import Malformed, decode
+from engine.core.io.bounded_files import bytes_in
+from engine.core.io.files import replace_file
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import Certificate, Entry
+
+T = TypeVar("T")
+
+_SQLITE = b"SQLite format 3\0"
+MAX_PROOF_BYTES = 4 << 20
+"""Size limit for a certificate or evidence file. Most have a few kilobytes, but a NEW-VIEW can be larger."""
+MAX_KEYS_BYTES = 4 << 20
+"""Size limit for a file of trusted keys: enough for a thousand geneses with five agents each."""
+
+
+def read_any(path: Path) -> Export | Certificate | Evidence:
+    """Read a ledger (SQLite or exported), a certificate or evidence from ``path``.
+
+    Raises:
+        Malformed: The file is missing or is none of these. The message gives the file.
+    """
+    found = open_any(path)
+    return found.whole() if isinstance(found, Written) else found
+
+
+def open_any(path: Path) -> Written | Certificate | Evidence:
+    """Open a ledger for incremental reading, or read a certificate or evidence, from ``path``.
+
+    Raises:
+        Malformed: The file is missing or is none of these. The message gives the file.
+    """
+    try:
+        with path.open("rb") as file:
+            start = file.read(len(_SQLITE))
+    except OSError as error:
+        raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
+    if start == _SQLITE:
+        return open_database(path)
+    if start.startswith(b'{"genesis"'):
+        return open_export(path)
+    return _read_proof(path)
+
+
+def read_database(path: Path) -> Export:
+    """Read a whole ledger from a SQLite file, without modifying the file.
+
+    Raises:
+        Malformed: The file is not a ledger or is corrupt. The message gives the file.
+    """
+    return open_database(path).whole()
+
+
+def open_database(path: Path) -> Written:
+    """Open a SQLite ledger for reading page by page.
+
+    Raises:
+        Malformed: The file is not a ledger. The message gives the file.
+    """
+    with _naming(path), looking_at(path) as (database, _):
+        begins = _kept(database, "begins", tuple[int, bytes])
+        if begins is not None:
+            raise Malformed(
+                f"it begins after entry {begins[0]}, as an agent's may; the engine's has them all"
+            )
+        genesis = _kept(database, "genesis", Genesis)
+        if genesis is None:
+            raise Malformed("it has no genesis")
+
+    def parts() -> Iterator[Entry | Seal]:
+        with _naming(path), looking_at(path) as (database, shelf):
+            yield from all_entries(shelf, Epochs(Committee(genesis, Ed25519Verifier())))
+            seal = _kept(database, "seal", Seal)
+            if seal is not None:
+                yield seal
+
+    return Written(genesis, parts)
+
+
+@contextmanager
+def _naming(path: Path) -> Generator[None]:
+    """Re-raise errors from reading the ledger as ``Malformed``, with the file's path in the message."""
+    try:
+        yield
+    except (sqlite3.DatabaseError, Malformed, OverflowError) as error:
+        raise Malformed(f"{path}: this is no whole ledger: {error}; take another copy") from None
+
+
+def _kept(database: sqlite3.Connection, name: str, kind: type[T]) -> T | None:
+    """Return the value ``name`` from the ledger's ``meta`` table, or None."""
+    row = database.execute("SELECT value FROM meta WHERE name = ?", (name,)).fetchone()
+    return None if row is None else decode(_blob(row[0]), kind)
+
+
+def _blob(value: object) -> bytes:
+    if not isinstance(value, bytes):
+        raise Malformed("a value is missing, or is no bytes")
+    return value
+
+
+def _read_proof(path: Path) -> Certificate | Evidence:
+    data = bytes_in(path, MAX_PROOF_BYTES, "no certificate is, and no ledger starts so")
+    kinds: tuple[type[Certificate], type[Evidence]] = (Certificate, Evidence)
+    for kind in kinds:
+        for decoded in (_from_json, decode):
+            try:
+                return decoded(data, kind)
+            except Malformed:
+                continue
+    raise Malformed(f"{path}: this is no ledger, no export, no certificate and no evidence")
+
+
+def _from_json(data: bytes, kind: type[T]) -> T:
+    try:
+        return msgspec.json.decode(data, type=kind)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise Malformed(str(error)) from None
+
+
+def write_proof(proof: Certificate | Evidence, path: Path) -> None:
+    """Atomically write a certificate or evidence as indented JSON, with bytes in base64."""
+    replace_file(path, json.dumps(json.loads(msgspec.json.encode(proof)), indent=2) + "\n")
+
+
+def read_keys(path: Path) -> list[Genesis]:
+    """Read a file of trusted keys, which contains one genesis or a list of them.
+
+    Raises:
+        Malformed: The file is missing or invalid. The message gives the file and the fix.
+    """
+    try:
+        data = bytes_in(path, MAX_KEYS_BYTES, "give the genesis.json of one run")
+        found = msgspec.json.decode(data, type=Genesis | list[Genesis])
+    except OSError as error:
+        raise Malformed(f"{path}: cannot read the trusted keys: {error.strerror}") from None
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise Malformed(
+            f"{path}: no trusted keys: {error}; give the genesis.json of the run, or a list of them"
+        ) from None
+    geneses = [found] if isinstance(found, Genesis) else found
+    for genesis in geneses:
+        objection = objection_to(genesis)
+        if objection:
+            raise Malformed(f"{path}: {objection}; restore the file from the cluster")
+    return geneses

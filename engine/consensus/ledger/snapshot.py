@@ -1,0 +1,90 @@
+"""Snapshots of the state machine after one entry, signed by a quorum.
+
+A process that has a snapshot and the cluster's keys need not replay the earlier entries. The
+snapshot is one file next to its ledger.
+"""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from engine.consensus.clients import submission_in
+from engine.consensus.committee import Committee, Refused
+from engine.consensus.ledger.compressed import STATE_BYTES, unpacked
+from engine.core.codec import Malformed, digest_of
+from engine.core.io.bounded_files import bytes_in
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.types import AgentId, Digest, Summed
+
+
+class Snapshot(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """A serialized state with the quorum's signatures that prove it."""
+
+    number: int
+    """The number of the last entry that the state includes."""
+    state: bytes
+    """The compressed output of ``Replay.state`` after that entry."""
+    sums: tuple[bytes, ...]
+    """The signed submissions in which a quorum of one epoch attests the state's digest."""
+    beside: bytes = b""
+    """Additional compressed state of the process that wrote the snapshot. The quorum does not attest it."""
+
+
+MAX_BYTES = 64 << 20
+"""Maximum file size: two compressed states and the signatures of a hundred agents."""
+_decoder = msgspec.msgpack.Decoder(Snapshot)
+
+
+def digest_of_state(state: bytes) -> Digest:
+    """Return the state digest that agents sign in ``Summed``."""
+    return digest_of("fold", state)
+
+
+def snapshot_path(ledger: Path) -> Path:
+    """Return the path of the snapshot for the ledger file ``ledger``."""
+    return ledger.with_suffix(".snapshot")
+
+
+def write_snapshot(path: Path, snapshot: Snapshot) -> None:
+    """Write a snapshot atomically and durably."""
+    replace_file(path, msgspec.msgpack.encode(snapshot), mode=PRIVATE, durable=True)
+
+
+def read_snapshot(path: Path) -> Snapshot | None:
+    """Read a snapshot without verifying it. Return None if the file does not exist.
+
+    Raises:
+        Malformed: The file is not a snapshot.
+    """
+    try:
+        return _decoder.decode(bytes_in(path, MAX_BYTES, "remove it"))
+    except FileNotFoundError:
+        return None
+    except (OSError, msgspec.DecodeError) as error:
+        raise Malformed(str(error)) from None
+
+
+def proved_state(snapshot: Snapshot, committees: Sequence[Committee]) -> bytes:
+    """Return the snapshot's state after checking that a quorum of one epoch in ``committees`` signed it.
+
+    Raises:
+        Malformed: The snapshot is corrupt, or no quorum signed it.
+    """
+    state = unpacked(snapshot.state, STATE_BYTES)
+    due = Summed(snapshot.number, digest_of_state(state))
+    voices: dict[int, set[AgentId]] = {}
+    for frame in snapshot.sums:
+        submission = submission_in(frame)
+        if not 0 <= submission.epoch < len(committees):
+            raise Malformed(f"nobody knows the keys of epoch {submission.epoch}")
+        committee = committees[submission.epoch]
+        try:
+            committee.open_submission(frame)
+        except Refused as error:
+            raise Malformed(str(error)) from None
+        if due in submission.operations and submission.author in committee.genesis.agent_keys():
+            voices.setdefault(submission.epoch, set()).add(AgentId(submission.author))
+    if not any(len(them) >= committees[epoch].quorum for epoch, them in voices.items()):
+        raise Malformed("no quorum has signed this state")
+    return state

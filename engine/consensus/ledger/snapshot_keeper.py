@@ -1,0 +1,257 @@
+"""Periodic snapshots of the state machine. The next start resumes from the newest confirmed one.
+
+Every process that applies the log captures its state at the same entries. Agents submit the digest
+of that state to the log (``Summed``). Once a quorum agrees on a digest that matches this process's
+own, the state is written to disk with their signatures.
+"""
+
+import sqlite3
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple, Protocol
+
+import msgspec
+import structlog
+
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.committee import Committee
+from engine.consensus.ledger.compressed import STATE_BYTES, packed, unpacked
+from engine.consensus.ledger.replay import Replay, Sum, beginning_of
+from engine.consensus.ledger.snapshot import (
+    Snapshot,
+    digest_of_state,
+    proved_state,
+    read_snapshot,
+    snapshot_path,
+    write_snapshot,
+)
+from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger
+from engine.consensus.state_machine.state_digests import is_settled
+from engine.core.codec import Malformed
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import AgentId, Summed
+
+PERIOD = 1024
+"""Number of entries between snapshots.
+
+The digests of five agents add at most five entries, so an idle log becomes idle again. Replaying
+one period at startup takes about a second.
+"""
+SUMMED_FROM_FOLD = 2
+"""The first format with snapshots. Clusters of format 1 do not accept the ``Summed`` operation."""
+
+log = structlog.get_logger()
+
+
+class Beside(Protocol):
+    """Additional state that a process derives from the log and stores with its snapshots."""
+
+    def state(self) -> bytes:
+        """Serialize the whole state."""
+        ...
+
+    def resume(self, state: bytes) -> None:
+        """Restore a serialized state.
+
+        Raises:
+            Malformed: The state is from an incompatible release. Nothing was changed.
+        """
+        ...
+
+
+class Held(NamedTuple):
+    """A captured state that a quorum has not confirmed yet."""
+
+    summed: Summed
+    state: bytes
+    beside: bytes
+
+
+class SnapshotKeeper:
+    """Takes, confirms and stores the snapshots of one process."""
+
+    def __init__(
+        self,
+        replay: Replay,
+        store: SqliteLedger,
+        beside: Beside | None = None,
+        *,
+        archives: int | None = None,
+        period: int = PERIOD,
+    ) -> None:
+        """Keep snapshots of ``replay`` next to the ledger ``store``.
+
+        Args:
+            replay: The replay whose state is captured.
+            store: The ledger that is being replayed.
+            beside: Additional state to store with each snapshot.
+            archives: The number of ledger archives to keep, or None for all.
+            period: The number of entries between snapshots. It must be the same across the cluster,
+                or no quorum can agree.
+        """
+        self._archives = archives
+        self._period = period
+        self._replay = replay
+        self._store = store
+        self._beside = beside
+        self._path = snapshot_path(store.path)
+        self._held: Held | None = None
+        self._proved: Snapshot | None = None
+        self._said = 0
+        self._from = store.head[0] - 2 * period
+        """No snapshots are taken up to this entry, because they would already be obsolete."""
+        self.kept = 0
+        """The entry number of the snapshot on disk, or 0 if there is no usable one."""
+        self._moves = True
+        """Whether there may be entries to archive."""
+
+    def start(self) -> int:
+        """Restore the snapshot on disk, and return the number of the next entry to apply.
+
+        Without a usable snapshot, that is entry 1.
+
+        Raises:
+            LedgerDamaged: The ledger does not go back far enough.
+        """
+        try:
+            snapshot = read_snapshot(self._path)
+            if snapshot is not None:
+                self._resume(snapshot)
+                self.kept = snapshot.number
+                log.info(
+                    "begun_from_snapshot", entry=self.kept, then=self._store.head[0] - self.kept
+                )
+        except Malformed as error:
+            log.warning("snapshot_not_used", path=str(self._path), why=str(error), remedy=_REMEDY)
+        if self.kept < self._store.begins[0]:
+            raise LedgerDamaged(
+                f"{self._store.path}: it begins after entry {self._store.begins[0]}, and the snapshot "
+                f"that belongs to it cannot be used; {self._path.name} and the ledger have to be moved "
+                "away together, and are fetched again"
+            )
+        return self.kept + 1
+
+    def _resume(self, snapshot: Snapshot) -> None:
+        state = proved_state(snapshot, self._store.epochs.committees)
+        number, chain = beginning_of(state)[0]
+        if number != snapshot.number or self._store.chain_at(number) != chain:
+            raise Malformed(f"the ledger has another entry {snapshot.number}, or none")
+        if self._beside is None:
+            self._replay.resume(state)
+            return
+        before = self._beside.state()
+        self._beside.resume(unpacked(snapshot.beside, STATE_BYTES))
+        try:
+            self._replay.resume(state)
+        except Malformed:
+            self._beside.resume(before)
+            raise
+
+    # --- at run time ------------------------------------------------------------------------------
+
+    def folded(self, number: int) -> None:
+        """Capture or confirm a snapshot, if due, after entry ``number`` was applied. It may not be stored yet."""
+        if self._held is not None:
+            self._prove(self._held)
+        if number % self._period or number <= self._from:
+            return
+        if self._replay.council.law.fold >= SUMMED_FROM_FOLD:
+            state = self._replay.state()
+            beside = self._beside.state() if self._beside is not None else b""
+            if max(len(state), len(beside)) > STATE_BYTES:
+                log.warning("state_too_long", entry=number, remedy="none needed: all entries stay")
+                return
+            self._held = Held(Summed(number, digest_of_state(state)), state, beside)
+
+    def _prove(self, held: Held) -> None:
+        """Confirm the captured state if a quorum has signed the same digest."""
+        said = [it for it in self._replay.sums.values() if it.summed.number == held.summed.number]
+        for one in said:
+            alike = [it for it in said if (it.epoch, it.summed) == (one.epoch, one.summed)]
+            if len(alike) < self._replay.council.genesis.quorum:
+                continue
+            self._held = None
+            if one.summed == held.summed:
+                self._proved = _snapshot_of(held, alike)
+            else:
+                # Another release may serialize the state differently. Any other cause needs
+                # investigation.
+                log.warning("state_differs_from_quorum", entry=held.summed.number)
+            return
+
+    def due(self, agent: AgentId) -> Summed | None:
+        """Return the state digest that ``agent`` should submit, or None if it or a quorum already has."""
+        held, council = self._held, self._replay.council
+        if held is None or held.summed.number <= self._said:
+            return None
+        said = council.sums.get(agent)
+        if said is not None and said.number >= held.summed.number:
+            return None
+        return None if is_settled(council, held.summed.number) else held.summed
+
+    def said(self, summed: Summed) -> None:
+        """Record that the digest ``summed`` has been submitted."""
+        self._said = summed.number
+
+    def settle(self) -> None:
+        """Write a confirmed snapshot once the ledger has its entries, and archive old entries."""
+        try:
+            if self._proved is not None and self._proved.number <= self._store.head[0]:
+                self._keep(self._proved)
+            if self._moves:
+                self._make_room()
+        except (OSError, sqlite3.Error, LedgerDamaged) as error:
+            # No data is lost, and a full disk must not stop consensus on a remediation.
+            log.warning(
+                "snapshot_not_kept", why=str(error), remedy="none needed once there is room"
+            )
+            self._proved, self._moves = None, False
+
+    def _keep(self, snapshot: Snapshot) -> None:
+        # Sync first: a snapshot is useless if a power failure loses the entries that it covers.
+        self._store.sync()
+        write_snapshot(self._path, snapshot)
+        self.kept, self._proved, self._moves = snapshot.number, None, True
+        log.info("snapshot_kept", entry=self.kept)
+
+    def _make_room(self) -> None:
+        """Archive one batch of the entries before the snapshot, if there are enough, and prune old archives."""
+        # Lagging peers fetch the newest entries, so keep one period of them out of the archives.
+        self._moves = self._store.archive(self.kept - self._period)
+        if self._moves and self._archives is not None:
+            gone = self._store.forget(self._archives)
+            if gone:
+                log.info(
+                    "entries_forgotten", count=gone, remedy="none needed: the engine keeps all"
+                )
+
+
+_REMEDY = "none needed: the whole ledger is folded, and the next snapshot takes its place"
+
+
+def _snapshot_of(held: Held, sums: list[Sum]) -> Snapshot:
+    beside = packed(held.beside) if held.beside else b""
+    signed = tuple(it.signed for it in sums)
+    return Snapshot(held.summed.number, packed(held.state), signed, beside)
+
+
+def begin_from(source: Path, store: SqliteLedger, constitutions: Sequence[Genesis]) -> None:
+    """Start the empty ledger ``store`` from the snapshot of the ledger ``source``, if a quorum signed it.
+
+    ``constitutions`` are the cluster's verified epoch configurations. If the snapshot is unusable,
+    the ledger stays empty and all entries are fetched.
+    """
+    if store.head[0]:
+        return
+    committees = [Committee(it, Ed25519Verifier()) for it in constitutions]
+    try:
+        snapshot = read_snapshot(snapshot_path(source))
+        if snapshot is None:
+            return
+        head, kept = beginning_of(proved_state(snapshot, committees))
+    except Malformed as error:
+        log.warning("snapshot_not_used", path=str(source), why=str(error))
+        return
+    write_snapshot(snapshot_path(store.path), msgspec.structs.replace(snapshot, beside=b""))
+    store.begin_after(head, kept)
+    log.info("snapshot_taken_over", entry=snapshot.number)

@@ -1,0 +1,132 @@
+"""The offline ledger verifier, which trusts only the public keys that it is given. No I/O."""
+
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
+
+from engine.consensus.clients import ClientTable
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.commit_certificate import Seal, Unproven, check_entry, verify_seal
+from engine.consensus.committee import Committee, Refused
+from engine.consensus.epochs import Epochs
+from engine.core.signing import Verifier
+from engine.core.types import AuthorId, Entry, Submission
+
+
+class Report(msgspec.Struct, frozen=True):
+    """The result of a successful verification. A failed one raises an exception instead."""
+
+    cluster: bytes
+    entries: int
+    chain: bytes
+    submissions: tuple[tuple[int, Submission], ...]
+    """All submissions with their sequence numbers, in order and deduplicated: the state machine's input."""
+    sealed: bool
+    """Whether a quorum has confirmed where the ledger ends."""
+    constitutions: tuple[Genesis, ...]
+    """The genesis and the configuration of every later epoch in the ledger."""
+
+
+def verify_genesis(genesis: Genesis, trusted_keys: Mapping[AuthorId, bytes]) -> None:
+    """Check that every member of ``genesis`` has its trusted key.
+
+    Raises:
+        Unproven: A key is untrusted or shared, or the number of agents is wrong.
+    """
+    for author, key in genesis.author_keys().items():
+        if author not in trusted_keys:
+            raise Unproven(f"genesis: the key of {author} is not among the trusted ones")
+        if trusted_keys[author] != key:
+            raise Unproven(f"genesis: {author} has another key than the trusted one")
+    if len(genesis.agents) != genesis.n:
+        raise Unproven(f"genesis: n is {genesis.n}, but {len(genesis.agents)} agents are listed")
+    if len({member.public_key for member in genesis.agents}) != genesis.n:
+        raise Unproven("genesis: two agents share a key, so one of them could vote twice")
+
+
+class Verification:
+    """Verifies a ledger one entry at a time, so that it need not fit in memory."""
+
+    def __init__(
+        self, genesis: Genesis, trusted_keys: Mapping[AuthorId, bytes], verifier: Verifier
+    ) -> None:
+        """Start at ``genesis``.
+
+        Raises:
+            Unproven: A member of the genesis does not have its trusted key.
+        """
+        verify_genesis(genesis, trusted_keys)
+        self._cluster = genesis.cluster
+        self._verifier = verifier
+        self._clients = ClientTable()
+        self.epochs = Epochs(Committee(genesis, verifier))
+        """The epochs so far, which determine the valid keys."""
+
+    def take(self, entry: Entry) -> Sequence[Submission]:
+        """Verify the next entry and return its submissions, without duplicates.
+
+        Raises:
+            Unproven: A check failed. The message gives the entry and the reason.
+        """
+        number, committee = self.epochs.head[0] + 1, self.epochs.committee
+        if entry.sequence_number != number:
+            raise Unproven(f"entry {entry.sequence_number} stands where {number} is due")
+        check_entry(entry, committee)
+        try:
+            for frame in entry.batch:
+                committee.open_submission(frame)
+        except Refused as error:
+            raise Unproven(f"entry {number}: {error}") from None
+        self.epochs.take(entry)
+        return self._clients.fresh(entry)
+
+    def end(self, seal: Seal | None, *, require_seal: bool = True) -> Report:
+        """Verify that the ledger ends here, and return a report without the submissions.
+
+        Raises:
+            Unproven: The seal is missing or invalid, so the ledger may be truncated.
+        """
+        number, chain = self.epochs.head
+        if seal is None and require_seal:
+            raise Unproven(f"no seal at {number}: entries may be missing at the end")
+        if seal is not None:
+            _verify_seal(seal, self.epochs, self._verifier)
+        constitutions = tuple(self.epochs.constitutions)
+        return Report(self._cluster, number, chain, (), seal is not None, constitutions)
+
+
+def verify_ledger(
+    genesis: Genesis,
+    entries: Iterable[Entry],
+    seal: Seal | None,
+    trusted_keys: Mapping[AuthorId, bytes],
+    verifier: Verifier,
+    *,
+    require_seal: bool = True,
+) -> Report:
+    """Verify a whole ledger: genesis, numbering, commit certificates, signatures, chain and seal.
+
+    Without a seal, the ledger may be truncated. That is accepted only if ``require_seal`` is False,
+    and the report then shows it.
+
+    Raises:
+        Unproven: A check failed. The message gives the entry and the reason.
+    """
+    checked = Verification(genesis, trusted_keys, verifier)
+    found = [(entry.sequence_number, it) for entry in entries for it in checked.take(entry)]
+    report = checked.end(seal, require_seal=require_seal)
+    return msgspec.structs.replace(report, submissions=tuple(found))
+
+
+def _verify_seal(seal: Seal, epochs: Epochs, verifier: Verifier) -> None:
+    """Verify the seal. At an epoch boundary, a quorum of either epoch may have signed it."""
+    number, chain = epochs.head
+    *older, newest = epochs.constitutions
+    if older and newest.base[0] == number:
+        try:
+            verify_seal(seal, number, chain, older[-1], verifier)
+        except Unproven:
+            pass
+        else:
+            return
+    verify_seal(seal, number, chain, newest, verifier)

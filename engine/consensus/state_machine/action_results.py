@@ -1,0 +1,135 @@
+"""State transitions for the results of actions and undos, and for requests to undo."""
+
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.consensus.state_machine.closing import hand_over, next_attempt
+from engine.consensus.state_machine.machine_state import Docket, Ignored
+from engine.consensus.state_machine.service_lifecycle import is_first_hand
+from engine.consensus.state_machine.state import Attempt, Incident, IncidentStatus
+from engine.core.types import (
+    Acted,
+    Certificate,
+    Digest,
+    Explained,
+    OutcomeKind,
+    Undone,
+    UndoRequested,
+    Worse,
+)
+
+_UNDOABLE = frozenset({IncidentStatus.ACTED, IncidentStatus.HANDED_OVER, IncidentStatus.TAKEN_OVER})
+"""Statuses in which an operator may request an undo: an action has run and none is in progress."""
+
+
+def explained(docket: Docket, operation: Explained) -> None:
+    """Record why a step failed, for the result that follows and for operators."""
+    _, attempt, certificate = _certified_as(docket, operation.certificate)
+    steps = certificate.plan.undo if operation.undo else certificate.plan.actions
+    if not 0 <= operation.step < len(steps):
+        raise Ignored("no such step in the plan")
+    if attempt.why_not == operation.why:
+        raise Ignored("the actuator has said so")
+    attempt.why_not = operation.why
+
+
+def acted(docket: Docket, operation: Acted) -> None:
+    """Record the result of one step. Recovery is verified only once every step has succeeded."""
+    incident, attempt, certificate = _certified_as(docket, operation.certificate)
+    steps = len(certificate.plan.actions)
+    if operation.step in attempt.outcomes:
+        raise Ignored("this step was reported before")
+    if not 0 <= operation.step < steps:
+        raise Ignored("no such step in the plan")
+    attempt.outcomes[operation.step] = operation.outcome
+    if operation.generation is not None:
+        attempt.generations[operation.step] = operation.generation
+    if attempt is not incident.attempt or incident.status is not IncidentStatus.CERTIFIED:
+        return
+    if operation.outcome is not OutcomeKind.DONE:
+        next_attempt(docket, incident, _in_words("the action", operation.outcome, attempt))
+    elif len(attempt.outcomes) == steps:
+        if attempt.recovered and docket.law.fold > 2:
+            docket.case(incident).eased.setdefault(attempt.number, set()).update(attempt.recovered)
+        # Recovery reports from before the action do not count as recovery after it.
+        attempt.recovered.clear()
+        incident.move(IncidentStatus.ACTED)
+        docket.tell("acted on", incident.key)
+
+
+def undone(docket: Docket, operation: Undone) -> None:
+    """Record the result of one step of an undo."""
+    incident, attempt, certificate = _certified_as(docket, operation.certificate)
+    steps = len(certificate.plan.undo)
+    if operation.step in attempt.undo_outcomes:
+        raise Ignored("this step was reported before")
+    if not 0 <= operation.step < steps:
+        raise Ignored("no such step in the undo")
+    attempt.undo_outcomes[operation.step] = operation.outcome
+    if attempt is not incident.attempt or incident.status is not IncidentStatus.UNDOING:
+        return
+    if operation.outcome is not OutcomeKind.DONE:
+        hand_over(docket, incident, _in_words("the undo", operation.outcome, attempt))
+    elif len(attempt.undo_outcomes) < steps:
+        return
+    elif attempt.undo_from is None or attempt.undo_from.is_automatic:
+        next_attempt(docket, incident, "undone")
+    else:
+        # Operators had control of the incident when the undo was requested, so it returns to them.
+        incident.move(attempt.undo_from)
+        docket.tell(str(attempt.undo_from), incident.key, note="undone")
+
+
+def worse(docket: Docket, operation: Worse) -> None:
+    """Count an agent's report that the action made things worse. f+1 reports trigger the undo."""
+    incident, attempt = docket.current(operation.incident, operation.attempt)
+    if incident.status is not IncidentStatus.ACTED:
+        raise Ignored("nothing was done that could have made it worse")
+    if docket.author in attempt.undo_orders:
+        raise Ignored("this agent has spoken")
+    attempt.undo_orders[docket.author] = docket.signed
+    if docket.says_enough(attempt.undo_orders):
+        _fire_undo(docket, incident, "worse, and it has no undo")
+
+
+def undo_requested(docket: Docket, operation: UndoRequested) -> None:
+    """Apply an operator's request to undo the actions of the current attempt."""
+    incident = docket.seen(operation.incident, operation.version)
+    attempt = incident.attempt
+    certificate = attempt.certificate
+    if certificate is None or certificate.body.plan != operation.plan:
+        raise Ignored("this plan was not certified in the attempt under way")
+    if incident.status not in _UNDOABLE or not attempt.outcomes or attempt.undo_outcomes:
+        raise Ignored("nothing was done, or it is being undone")
+    if not certificate.plan.undo:
+        raise Ignored("the catalogue declares that this plan has no undo")
+    attempt.undo_orders[docket.author] = docket.signed
+    _fire_undo(docket, incident, "")
+
+
+def _fire_undo(docket: Docket, incident: Incident, why_not: str) -> None:
+    attempt = incident.attempt
+    if attempt.certificate is None or not attempt.certificate.plan.undo:
+        next_attempt(docket, incident, why_not)
+        return
+    attempt.undo_from = incident.status
+    incident.move(IncidentStatus.UNDOING)
+    docket.tell("undoing", incident.key)
+
+
+def _in_words(what: str, outcome: OutcomeKind, attempt: Attempt) -> str:
+    return f"{what} is {outcome}{f': {attempt.why_not}' if attempt.why_not else ''}"
+
+
+def _certified_as(docket: Docket, name: Digest) -> tuple[Incident, Attempt, Certificate]:
+    """Return the incident, attempt and complete certificate with the digest ``name``."""
+    for incident in docket.incidents.values():
+        for attempt in incident.attempts:
+            complete = attempt.certificate
+            if complete is None or certificate_digest(complete.body) != name:
+                continue
+            if docket.author != ACTUATOR and not all(
+                is_first_hand(docket, action.service) for action in complete.plan.actions
+            ):
+                raise Ignored("it acts on a service that is not at the place of these hands")
+            return incident, attempt, complete
+    raise Ignored("no complete certificate has this name")

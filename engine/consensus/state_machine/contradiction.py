@@ -1,0 +1,62 @@
+"""Detection of an agent that assesses one proposal in two different ways. No I/O.
+
+The consensus core knows nothing about proposals. The state machine gives it ``contradiction`` as a
+predicate that needs only the two signed submissions, so the proof is publicly verifiable.
+"""
+
+from collections.abc import Mapping, Sequence
+
+from engine.core.types import AgentId, Assessed, Convicted, Submission
+
+DOUBLE_ASSESSMENT = "double-assessment"
+MOST_REMEMBERED = 256
+"""Number of submissions with assessments that are kept per agent: enough for about fifty incidents."""
+
+
+def contradiction(first: Submission, second: Submission) -> str:
+    """Return the kind of contradiction between one author's two submissions, or an empty string."""
+    if first.author != second.author:
+        return ""
+    for one in _assessments(first):
+        for other in _assessments(second):
+            if one.proposal == other.proposal and one != other:
+                return DOUBLE_ASSESSMENT
+    return ""
+
+
+def _assessments(submission: Submission) -> list[Assessed]:
+    return [it for it in submission.operations if isinstance(it, Assessed)]
+
+
+class Memory:
+    """Each agent's most recent signed assessments, kept for comparison with later ones."""
+
+    def __init__(self) -> None:
+        self._heard: dict[AgentId, dict[bytes, Submission]] = {}
+
+    def kept(self) -> dict[AgentId, tuple[bytes, ...]]:
+        """Return the stored signed submissions of each agent, oldest first."""
+        return {agent: tuple(self._heard[agent]) for agent in sorted(self._heard)}
+
+    def resume(self, kept: Mapping[AgentId, Sequence[tuple[Submission, bytes]]]) -> None:
+        """Restore the stored submissions of each agent."""
+        self._heard = {agent: {it[1]: it[0] for it in heard} for agent, heard in kept.items()}
+
+    def forget(self, agent: AgentId) -> None:
+        """Discard the submissions of an agent whose key was replaced."""
+        self._heard.pop(agent, None)
+
+    def hear(self, submission: Submission, signed: bytes) -> Convicted | None:
+        """Store ``submission``, or return evidence if it contradicts itself or an earlier one by its author."""
+        if not _assessments(submission):
+            return None
+        agent = AgentId(submission.author)
+        kept = self._heard.setdefault(agent, {})
+        for frame, earlier in [*kept.items(), (signed, submission)]:
+            kind = contradiction(earlier, submission)
+            if kind:
+                return Convicted(agent, kind, *sorted((frame, signed)))
+        kept[signed] = submission
+        if len(kept) > MOST_REMEMBERED:
+            del kept[next(iter(kept))]
+        return None

@@ -1,0 +1,109 @@
+"""History of closed incidents: their signatures and the success record of each action. No I/O.
+
+The history is derived from the log, so it is the same in every agent. It contains no free text.
+"""
+
+import re
+from collections.abc import Collection, Iterable
+
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.state_machine.state import (
+    Incident,
+    IncidentStatus,
+    Record,
+    Remembered,
+    record_key,
+)
+from engine.core.types import (
+    Evidence,
+    IncidentKey,
+    OutcomeKind,
+    ServiceName,
+    Signal,
+    SignalKind,
+)
+
+MAX_REMEMBERED = 4096
+MAX_SIGNALS = 8
+_KEY = re.compile(r"[^/\s]+/[^#\s]+#\d+")
+
+
+def signals_of(incident: Incident) -> tuple[tuple[ServiceName, SignalKind], ...]:
+    """Return the distinct (service, signal kind) pairs that were anomalous when ``incident`` opened."""
+    found = dict.fromkeys((it.signal.service, it.signal.kind) for it in incident.anomalies)
+    return tuple(found)[:MAX_SIGNALS]
+
+
+def evidence_of(incident: IncidentKey, suspect: ServiceName, weight_permille: int) -> Evidence:
+    """Return evidence that cites an earlier incident against ``suspect``.
+
+    It uses the signal kind of orchestrator events, which agents do not try to find in the logs.
+    """
+    return Evidence(Signal(suspect, SignalKind.EVENTS), weight_permille, incident)
+
+
+def incident_in(evidence: Evidence) -> str:
+    """Return the key of the earlier incident that ``evidence`` cites, or an empty string."""
+    named = evidence.signal.kind is SignalKind.EVENTS and _KEY.fullmatch(evidence.template)
+    return evidence.template if named else ""
+
+
+def signature_of(incident: Incident, at: int, eased: Collection[int] = ()) -> Remembered:
+    """Return the signature of ``incident``, which was closed at entry ``at``.
+
+    The attempts in ``eased`` are excluded: the service was already recovering before their action ran.
+    """
+    diagnosis = incident.last_diagnosis
+    first = diagnosis.hypotheses[0] if diagnosis is not None and diagnosis.hypotheses else None
+    return Remembered(
+        incident=incident.key,
+        closed_at=at,
+        status=incident.status,
+        signals=signals_of(incident),
+        service=first.service if first is not None else ServiceName(""),
+        fault=first.kind if first is not None else None,
+        repairs=tuple(_repairs_of(incident, eased)),
+    )
+
+
+def _repairs_of(incident: Incident, eased: Collection[int]) -> list[tuple[ServiceName, str, bool]]:
+    """Return each executed action with its service and whether it resolved the incident."""
+    found = []
+    for attempt in incident.attempts:
+        plan = attempt.certificate.plan if attempt.certificate is not None else None
+        if plan is None or OutcomeKind.DONE not in attempt.outcomes.values():
+            continue
+        if attempt.number in eased:
+            continue
+        helped = attempt is incident.attempt and incident.status is IncidentStatus.RECOVERED
+        found += [(action.service, tag_of(action), helped) for action in plan.actions]
+    return found
+
+
+def newest_results(memory: Iterable[Remembered], most: int) -> dict[str, tuple[bool, ...]]:
+    """Return, by service and action, whether each of the last ``most`` executions helped, oldest first."""
+    found: dict[str, tuple[bool, ...]] = {}
+    for it in memory:
+        for service, repair, helped in it.repairs:
+            key = record_key(service, repair)
+            found[key] = (*found.get(key, ()), helped)[-most:]
+    return found
+
+
+def remember(
+    incident: Incident,
+    at: int,
+    memory: list[Remembered],
+    records: dict[str, Record],
+    eased: Collection[int] = (),
+) -> None:
+    """Add a closed incident to ``memory``, and the results of its actions to ``records``."""
+    signature = signature_of(incident, at, eased)
+    memory.append(signature)
+    del memory[:-MAX_REMEMBERED]
+    for service, repair, helped in signature.repairs:
+        record = records.setdefault(record_key(service, repair), Record())
+        if helped:
+            record.helped += 1
+        else:
+            record.failed += 1

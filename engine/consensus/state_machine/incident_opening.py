@@ -1,0 +1,123 @@
+"""State transitions that open an incident (one agent reports it, f+1 confirm it), and forecasts."""
+
+from collections.abc import Sequence
+
+from engine.consensus.state_machine.machine_state import Docket, Ignored
+from engine.consensus.state_machine.state import Attempt, Incident, IncidentStatus
+from engine.core.types import Corroborated, IncidentKey, Opened, Warned
+
+MAX_OPEN_INCIDENTS = 16
+"""Maximum number of open incidents. Further failures are added to the newest, so none goes unreported."""
+MAX_JOINED = 512
+MAX_CLAIMS_PER_AGENT = 2
+"""Maximum unconfirmed reports per agent, so that a Byzantine agent cannot fill all incident slots."""
+
+
+def opened(docket: Docket, operation: Opened) -> None:
+    """Record a report of a new incident, or count it as confirmation if that incident already exists."""
+    if not operation.anomalies:
+        raise Ignored("names no anomaly")
+    existing = docket.incidents.get(operation.incident)
+    if existing is not None:
+        witness(docket, existing, operation)
+        return
+    subject = subject_of(docket, operation.incident)
+    if subject in docket.planned:
+        raise Ignored("people work on it")
+    waiting = docket.open_incidents
+    if len(waiting) >= MAX_OPEN_INCIDENTS and docket.law.fold < 3:
+        raise Ignored(f"{MAX_OPEN_INCIDENTS} incidents are open")
+    if any(incident.subject == subject for incident in waiting):
+        raise Ignored("an incident about this subject is open")
+    if len(waiting) >= MAX_OPEN_INCIDENTS:
+        _join(docket, waiting, subject)
+        return
+    if sum(_is_lone_claim(docket, incident) for incident in waiting) >= MAX_CLAIMS_PER_AGENT:
+        raise Ignored("this agent's earlier claims wait for a second witness")
+    docket.opened += 1
+    docket.incidents[operation.incident] = Incident(
+        key=operation.incident,
+        subject=subject,
+        status=IncidentStatus.CLAIMED,
+        opened_at=docket.sequence_number,
+        anomalies=operation.anomalies,
+        witnesses={docket.author: operation.anomalies},
+        attempts=[Attempt(0)],
+    )
+    # Drop the forecasts for incident keys that can no longer be assigned.
+    docket.warnings = {
+        key: warnings for key, warnings in docket.warnings.items() if key in docket.incidents
+    }
+
+
+def stands_for(docket: Docket, subject: str) -> Incident | None:
+    """Return the open incident that ``subject`` was added to because too many were open, or None."""
+    for incident in docket.open_incidents:
+        case = docket.cases.get(incident.key)
+        if case is not None and docket.says_enough(case.joined.get(subject, ())):
+            return incident
+    return None
+
+
+def _join(docket: Docket, waiting: Sequence[Incident], subject: str) -> None:
+    """Count an agent's report of a failure at ``subject``. With f+1, the newest incident covers it."""
+    if stands_for(docket, subject) is not None:
+        raise Ignored("an open incident stands for it")
+    seen = [it for it in waiting if it.status is not IncidentStatus.CLAIMED]
+    crowd = (seen or waiting)[-1]
+    joined = docket.case(crowd).joined
+    if docket.author in joined.get(subject, ()):
+        raise Ignored("this agent has spoken")
+    if subject not in joined and len(joined) >= MAX_JOINED:
+        raise Ignored(f"{MAX_JOINED} subjects have joined it")
+    joined.setdefault(subject, set()).add(docket.author)
+    if docket.says_enough(joined[subject]):
+        crowd.version += 1
+        docket.tell("joined", crowd.key, note=subject)
+
+
+def corroborated(docket: Docket, operation: Corroborated) -> None:
+    """Count an agent that confirms the incident from its own telemetry."""
+    if not operation.anomalies:
+        raise Ignored("names no anomaly")
+    witness(docket, docket.incident(operation.incident), operation)
+
+
+def witness(docket: Docket, incident: Incident, operation: Opened | Corroborated) -> None:
+    """Count an agent that sees the failure. With f+1 agents, the report becomes an open incident."""
+    if incident.status.is_closed or docket.author in incident.witnesses:
+        raise Ignored("this agent has spoken, or the incident is closed")
+    incident.witnesses[docket.author] = operation.anomalies
+    if incident.status is IncidentStatus.CLAIMED and docket.says_enough(incident.witnesses):
+        incident.attempts = [Attempt(1)]
+        incident.move(IncidentStatus.OPEN)
+        docket.tell("open", incident.key)
+
+
+def warned(docket: Docket, operation: Warned) -> None:
+    """Record a forecast for an open incident, or for the incident that would open next."""
+    if docket.manifest.spec(operation.signal.service) is None:
+        raise Ignored("warns of a service that is not in the manifest")
+    existing = docket.incidents.get(operation.incident)
+    if existing is None:
+        subject_of(docket, operation.incident)
+    elif existing.status.is_closed:
+        raise Ignored("no such open incident")
+    if docket.author in docket.warnings.get(operation.incident, {}):
+        raise Ignored("this agent has warned of it")
+    docket.warnings.setdefault(operation.incident, {})[docket.author] = operation
+
+
+def subject_of(docket: Docket, key: IncidentKey) -> str:
+    """Return the subject in ``key``, after checking that ``key`` is valid for the next incident."""
+    subject = key.removeprefix(f"{docket.manifest.name}/").rpartition("#")[0]
+    if key != docket.next_key(subject):
+        raise Ignored("not the next running number")
+    if subject != docket.manifest.objective.subject and docket.manifest.spec(subject) is None:
+        raise Ignored("its subject is neither the objective nor a service")
+    return subject
+
+
+def _is_lone_claim(docket: Docket, incident: Incident) -> bool:
+    """Check whether ``incident`` is unconfirmed and was reported by the current operation's author."""
+    return incident.status is IncidentStatus.CLAIMED and docket.author in incident.witnesses

@@ -1,0 +1,244 @@
+"""The state of the replicated state machine, with queries and lookups.
+
+Each stage of an incident is a module of plain functions over a ``Docket``. Such a function first
+validates everything, raising ``Ignored`` on failure, and only then changes the state. An ignored
+operation therefore leaves no trace, except for the ID of an operator's command.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+
+from engine.consensus.cluster.effective_policy import founding_law
+from engine.consensus.cluster.epoch_changes import Changes
+from engine.consensus.cluster.epoch_config import are_enough, period_of
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules
+from engine.consensus.state_machine.earned_trust import has_earned_trust
+from engine.consensus.state_machine.state import (
+    Attempt,
+    Case,
+    Happening,
+    Incident,
+    ProbeState,
+    Record,
+    Remembered,
+    Timed,
+    in_order,
+)
+from engine.core.codec import digest_of, encode
+from engine.core.signing import Verifier
+from engine.core.types import (
+    AgentId,
+    Altered,
+    AuthorId,
+    CommandId,
+    Convicted,
+    Digest,
+    IncidentKey,
+    Operation,
+    Plan,
+    Policy,
+    ServiceName,
+    Summed,
+    Warned,
+)
+
+Convict = Callable[[Convicted, Sequence[Genesis]], bool]
+"""Consensus's check of the evidence in a ``Convicted`` operation, given all epoch configurations."""
+
+
+class Ignored(Exception):
+    """The operation has no effect, for the reason in the message. Such operations are normal in the log."""
+
+
+class Contradicted(Ignored):
+    """The operation is ignored, and proves that its author signed two conflicting votes."""
+
+
+class Docket:
+    """All state that the state machine derives from the log."""
+
+    def __init__(
+        self,
+        genesis: Genesis,
+        rules: Rules,
+        manifest: Manifest,
+        verifier: Verifier,
+        convict: Convict,
+        period: int | None = None,
+    ) -> None:
+        """Start at the genesis, with the policy rules and the manifest that it pins.
+
+        ``period`` overrides the default checkpoint period.
+        """
+        self.cluster = genesis.cluster
+        """The cluster ID, which is the same in all epochs."""
+        self.constitutions: list[Genesis] = [genesis]
+        """The genesis and all later epoch configurations, in order."""
+        self.changes = Changes(genesis, verifier, period or period_of(genesis))
+        self.founding = founding_law(genesis, rules, manifest)
+        self.law = self.founding
+        """The effective policy of the current epoch."""
+        self.verifier = verifier
+        self.convict = convict
+        self.sequence_number = 0
+        """The sequence number of the batch that is being applied or was applied last."""
+        self.frozen = False
+        self.incidents: dict[IncidentKey, Incident] = {}
+        self.closed = 0
+        """Total number of closed incidents, including evicted ones."""
+        self.opened = 0
+        """Total number of reported incidents, which is also the number of the newest one."""
+        self.probes: dict[str, ProbeState] = {}
+        self.warnings: dict[IncidentKey, dict[AuthorId, Warned]] = {}
+        """Forecasts for open incidents and for those that may open next, by incident and agent."""
+        self.convicted: set[AgentId] = set()
+        self.excess: set[AgentId] = set()
+        """Proven Byzantine agents beyond the first f. If there are any, the replicas halt."""
+        self.commands: dict[AuthorId, dict[CommandId, None]] = {}
+        """Each operator's most recent command IDs, oldest first."""
+        self.sums: dict[AgentId, Summed] = {}
+        """Each agent's newest digest of this state."""
+        self.planned: dict[ServiceName, Timed] = {}
+        """The active maintenance windows, by service."""
+        self.memory: list[Remembered] = []
+        """Signatures of closed incidents, oldest first."""
+        self.records: dict[str, Record] = {}
+        """Success and failure counts, by service and action."""
+        self.cases: dict[IncidentKey, Case] = {}
+        """Additional state for each incident, in format 3 and later."""
+        self.lives: dict[ServiceName, list[Altered]] = {}
+        """Each service's recent lifecycle events, newest last, in format 3 and later."""
+        self.altering: dict[Altered, set[AuthorId]] = {}
+        """Lifecycle events that too few agents have reported so far, oldest first."""
+        self.author = AuthorId("")
+        """The author of the operation that is being applied."""
+        self.signed = b""
+        """The encoded ``Signed`` submission that contains the operation being applied."""
+        self._happenings: list[Happening] = []
+
+    # --- queries ----------------------------------------------------------------------------------
+
+    @property
+    def rules(self) -> Rules:
+        """The policy rules in effect."""
+        return self.law.rules
+
+    @property
+    def manifest(self) -> Manifest:
+        """The fleet manifest in effect."""
+        return self.law.fleet
+
+    @property
+    def genesis(self) -> Genesis:
+        """The configuration of the current epoch, which is the genesis in epoch 0."""
+        return self.constitutions[-1]
+
+    @property
+    def open_incidents(self) -> list[Incident]:
+        """Incidents that are not closed, oldest first."""
+        return [incident for incident in self.incidents.values() if not incident.status.is_closed]
+
+    @property
+    def proven(self) -> frozenset[AgentId]:
+        """All agents that the log proves to be Byzantine."""
+        return frozenset(self.convicted | self.excess)
+
+    def mode(self, plan: Plan) -> Policy:
+        """Return the automation mode that applies to ``plan`` now.
+
+        If the fleet grants autonomy service by service, an action that has never fixed that service
+        needs approval.
+        """
+        mode = self.law.mode(plan)
+        if mode is not Policy.AUTO or not self.manifest.earns_trust:
+            return mode
+        return mode if has_earned_trust(plan, self.records) else Policy.ASK
+
+    def next_key(self, subject: str) -> IncidentKey:
+        """Return the key that the next incident would get if it is about ``subject``."""
+        return IncidentKey(f"{self.manifest.name}/{subject}#{self.opened + 1}")
+
+    def digest(self) -> Digest:
+        """Return a digest of the whole state. It is equal in all agents that applied the same log."""
+        later = (self.cases, self.lives, self.altering) if self.law.fold > 2 else ()
+        return digest_of(
+            "council",
+            encode((self.sequence_number, self.frozen, self.opened, self.closed)),
+            encode((self.genesis.epoch, self.changes.first, self.rules.digest)),
+            self.manifest.digest,
+            *(
+                encode(in_order(part))
+                for part in (
+                    self.incidents,
+                    self.probes,
+                    self.warnings,
+                    self.convicted,
+                    self.excess,
+                    self.changes.ordered,
+                    self.commands,
+                    self.sums,
+                    self.planned,
+                    self.memory,
+                    self.records,
+                    *later,
+                )
+            ),
+        )
+
+    def worked_on(self, incident: Incident) -> ServiceName | None:
+        """Return the incident's subject or top suspect if it is in a maintenance window, or else None."""
+        about = [ServiceName(incident.subject)]
+        if incident.last_diagnosis is not None:
+            about += [it.service for it in incident.last_diagnosis.hypotheses[:1]]
+        return next((name for name in about if name in self.planned), None)
+
+    def says_enough(self, voices: Iterable[AuthorId]) -> bool:
+        """Check whether ``voices`` has f+1 agents on different nodes, so that at least one is honest."""
+        return are_enough(voices, self.genesis)
+
+    def case(self, incident: Incident) -> Case:
+        """Return the additional state of ``incident`` for modification, creating it if needed."""
+        return self.cases.setdefault(incident.key, Case())
+
+    # --- lookups that raise Ignored on failure ----------------------------------------------------
+
+    def incident(self, key: IncidentKey) -> Incident:
+        """Return the open incident ``key``."""
+        incident = self.incidents.get(key)
+        if incident is None or incident.status.is_closed:
+            raise Ignored("no such open incident")
+        return incident
+
+    def seen(self, key: IncidentKey, version: int) -> Incident:
+        """Return the open incident ``key`` if it is still at the ``version`` that the operator saw."""
+        incident = self.incident(key)
+        if incident.version != version:
+            raise Ignored(f"the incident is at version {incident.version}, not {version}")
+        return incident
+
+    def current(self, key: IncidentKey, attempt: int) -> tuple[Incident, Attempt]:
+        """Return the open incident ``key`` and its current attempt, which must have the number ``attempt``."""
+        incident = self.incident(key)
+        if incident.attempt.number != attempt:
+            raise Ignored("not about the attempt under way")
+        return incident, incident.attempt
+
+    # --- events -----------------------------------------------------------------------------------
+
+    def tell(
+        self,
+        kind: str,
+        key: IncidentKey | None = None,
+        operation: Operation | None = None,
+        note: str = "",
+    ) -> None:
+        """Emit an event for the operation that is being applied or for one of its consequences."""
+        self._happenings.append(
+            Happening(self.sequence_number, kind, self.author, key, operation, note)
+        )
+
+    def told(self) -> list[Happening]:
+        """Return and clear the events emitted since the last call."""
+        happenings, self._happenings = self._happenings, []
+        return happenings

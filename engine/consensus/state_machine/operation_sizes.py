@@ -1,0 +1,65 @@
+"""Size limits and format versions of operations. Every agent stores the log forever. No I/O."""
+
+import msgspec
+
+from engine.core.types import MAX_ITEMS, MAX_TEXT, FaultKind, SignalKind, Upgraded, Value
+
+MAX_BYTES = 1 << 16
+"""Maximum length of a byte string. The only long ones are the two messages of an evidence."""
+MAX_DEPTH = 8
+"""Maximum nesting. Real operations have five levels: plan, hypothesis, evidence, signal, name."""
+
+
+def objection_to(value: object, depth: int = 0) -> str:
+    """Return why an operation, or a part of one, is too large, or an empty string if it is not."""
+    if depth > MAX_DEPTH:
+        return f"nests deeper than {MAX_DEPTH}"
+    match value:
+        case str() if len(value) > MAX_TEXT:
+            return f"a text has {len(value)} characters; {MAX_TEXT} are allowed"
+        case bytes() if len(value) > MAX_BYTES:
+            return f"{len(value)} bytes in one piece; {MAX_BYTES} are allowed"
+        case tuple() if len(value) > MAX_ITEMS:
+            return f"a list has {len(value)} elements; {MAX_ITEMS} are allowed"
+        case tuple():
+            parts: tuple[object, ...] = value
+        case msgspec.Struct():
+            parts = tuple(getattr(value, name) for name in value.__struct_fields__)
+        case _:
+            return ""
+    for part in parts:
+        # Numbers and other scalars have no size to check.
+        if isinstance(part, (str, bytes, tuple, msgspec.Struct)):
+            objection = objection_to(part, depth + 1)
+            if objection:
+                return objection
+    return ""
+
+
+_SINCE: dict[object, int] = {
+    **dict.fromkeys(tuple(FaultKind)[6:], 2),
+    **dict.fromkeys((SignalKind.PROCESSOR, SignalKind.RESTARTS, SignalKind.EVENTS), 2),
+    **dict.fromkeys((FaultKind.BACKLOG, FaultKind.FAILED), 3),
+}
+"""The format version that introduced each fault or signal kind that format 1 did not have."""
+
+
+def format_of(value: object) -> int:
+    """Return the oldest format version that can represent an operation or a part of one."""
+    match value:
+        case Upgraded():
+            return 1
+        case FaultKind() | SignalKind():
+            return _SINCE.get(value, 1)
+        case tuple():
+            return max(map(format_of, value), default=1)
+        case Value():
+            parts = (getattr(value, name) for name in value.__struct_fields__)
+            return max(value.SINCE, *map(format_of, parts))
+        case _:
+            return 1
+
+
+def is_later(value: object, fold: int = 1) -> bool:
+    """Check whether an operation, or a part of one, requires a format newer than ``fold``."""
+    return format_of(value) > fold

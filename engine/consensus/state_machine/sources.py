@@ -1,0 +1,82 @@
+"""Tracking of the telemetry sources that opened an incident and must clear before it closes.
+
+A restarted agent has not seen a failure yet and would report recovery. The log records which
+sources opened the incident, so the agent knows what to check first, and no other source can end the
+incident.
+"""
+
+from engine.consensus.state_machine.machine_state import Docket, Ignored
+from engine.consensus.state_machine.state import Incident, IncidentStatus
+from engine.core.types import MAX_ITEMS, Cited, Cleared, Eased
+
+MAX_SOURCES = MAX_ITEMS
+"""Maximum number of sources per agent and incident. A source counts once f+1 agents cite it."""
+
+_BEFORE_ANYTHING = frozenset(
+    {
+        IncidentStatus.OPEN,
+        IncidentStatus.DIAGNOSED,
+        IncidentStatus.PROPOSED,
+        IncidentStatus.AWAITING_APPROVAL,
+        IncidentStatus.DECIDED,
+        IncidentStatus.CERTIFIED,
+        # Some telemetry about the time before the action arrives late.
+        IncidentStatus.ACTED,
+    }
+)
+
+
+def cited(docket: Docket, operation: Cited) -> None:
+    """Record the sources in which an agent sees the failure, including those that are failing again."""
+    incident = docket.incident(operation.incident)
+    known = docket.cases[incident.key].sources if incident.key in docket.cases else {}
+    new = [
+        it
+        for it in operation.sources
+        if docket.author not in known.get(it, ()) and docket.manifest.spec(it.service) is not None
+    ]
+    if not new:
+        raise Ignored("names nothing of the fleet that this agent has not named")
+    if sum(docket.author in who for who in known.values()) + len(new) > MAX_SOURCES:
+        raise Ignored(f"this agent names {MAX_SOURCES} already")
+    sources = docket.case(incident).sources
+    for source in new:
+        sources.setdefault(source, set()).add(docket.author)
+    incident.attempt.recovered.discard(docket.author)
+
+
+def cleared(docket: Docket, operation: Cleared) -> Incident:
+    """Record that sources which an agent cited are healthy again, and return the incident."""
+    incident = docket.incident(operation.incident)
+    known = docket.cases[incident.key].sources if incident.key in docket.cases else {}
+    over = [it for it in operation.sources if docket.author in known.get(it, ())]
+    if not over:
+        raise Ignored("names nothing that shows this agent trouble")
+    for source in over:
+        known[source].discard(docket.author)
+        if not known[source]:
+            del known[source]
+    return incident
+
+
+def eased(docket: Docket, operation: Eased) -> None:
+    """Count an agent that saw the service recovering before any action ran."""
+    incident, attempt = docket.current(operation.incident, operation.attempt)
+    if incident.status not in _BEFORE_ANYTHING:
+        raise Ignored(f"the incident is {incident.status}")
+    case = docket.cases.get(incident.key)
+    if case is not None and docket.author in case.eased.get(attempt.number, ()):
+        raise Ignored("this agent has said so")
+    docket.case(incident).eased.setdefault(attempt.number, set()).add(docket.author)
+
+
+def stands_by(docket: Docket, incident: Incident) -> bool:
+    """Check whether the author of the current operation has cited a source that it has not cleared."""
+    case = docket.cases.get(incident.key)
+    return case is not None and any(docket.author in who for who in case.sources.values())
+
+
+def is_shown(docket: Docket, incident: Incident) -> bool:
+    """Check whether f+1 agents still cite the same source as failing."""
+    case = docket.cases.get(incident.key)
+    return case is not None and any(docket.says_enough(who) for who in case.sources.values())

@@ -1,0 +1,298 @@
+"""The state machine's data types: incidents, attempts, proposals and votes."""
+
+from enum import StrEnum
+
+import msgspec
+
+from engine.core.codec import digest_of, encode
+from engine.core.types import (
+    Acknowledged,
+    AgentId,
+    Anomaly,
+    Approved,
+    Assessed,
+    AuthorId,
+    Certificate,
+    CertificateBody,
+    Diagnosed,
+    Digest,
+    Ended,
+    FaultKind,
+    Generation,
+    IncidentKey,
+    Operation,
+    OutcomeKind,
+    Paused,
+    Plan,
+    Proposed,
+    ServiceName,
+    SignalKind,
+    Source,
+    Step,
+    Verdict,
+)
+
+
+class IncidentStatus(StrEnum):
+    """The stage of an incident."""
+
+    CLAIMED = "claimed"
+    """Reported by one agent and not confirmed yet."""
+    OPEN = "open"
+    """Confirmed by f+1 agents."""
+    DIAGNOSED = "diagnosed"
+    PROPOSED = "proposed"
+    AWAITING_APPROVAL = "awaiting approval"
+    """The agents accepted a plan, and the policy requires an operator's approval."""
+    DECIDED = "decided"
+    CERTIFIED = "certified"
+    ACTED = "acted"
+    UNDOING = "undoing"
+    HANDED_OVER = "handed over"
+    """Escalated to operators, because the swarm has nothing left to try or is not allowed to act."""
+    OBSERVED = "only observed"
+    """The swarm has a plan, but the policy allows it only to observe."""
+    TAKEN_OVER = "taken over"
+    """An operator has taken control."""
+    RECOVERED = "recovered"
+    SUBSIDED = "subsided"
+    """The failure went away before any action ran."""
+    UNFOUNDED = "unfounded"
+    """A false alarm: too few agents confirmed the report."""
+    ENDED = "ended by people"
+    UNAIDED = "ended by itself or by people"
+    """The failure ended while the swarm was only observing."""
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether the status is final."""
+        return self in _CLOSED
+
+    @property
+    def is_automatic(self) -> bool:
+        """Whether the swarm is still working on the incident."""
+        return not self.is_closed and self not in WITH_PEOPLE
+
+
+_CLOSED = frozenset(
+    {
+        IncidentStatus.RECOVERED,
+        IncidentStatus.SUBSIDED,
+        IncidentStatus.UNFOUNDED,
+        IncidentStatus.ENDED,
+        IncidentStatus.UNAIDED,
+    }
+)
+WITH_PEOPLE = frozenset(
+    {IncidentStatus.HANDED_OVER, IncidentStatus.OBSERVED, IncidentStatus.TAKEN_OVER}
+)
+"""The open statuses in which only operators can act."""
+
+
+class Proposal(msgspec.Struct):
+    """A proposed plan with the agents' assessments of it."""
+
+    digest: Digest
+    author: AuthorId
+    attempt: int
+    plan: Plan
+    assessments: dict[AuthorId, Assessed] = {}
+    approval: Approved | None = None
+    refused: bool = False
+
+    def count(self, verdict: Verdict) -> int:
+        """Return the number of agents that gave ``verdict``."""
+        return sum(given.verdict is verdict for given in self.assessments.values())
+
+
+class Attempt(msgspec.Struct):
+    """One remediation attempt within an incident, from the diagnosis to the result of the action."""
+
+    number: int
+    diagnoses: dict[AuthorId, Diagnosed] = {}
+    proposals: dict[Digest, Proposal] = {}
+    chosen: Digest | None = None
+    body: CertificateBody | None = None
+    signatures: dict[AgentId, bytes] = {}
+    certificate: Certificate | None = None
+    outcomes: dict[int, OutcomeKind] = {}
+    generations: dict[int, Generation] = {}
+    why_not: str = ""
+    """The actuator's explanation of why a step failed."""
+    undo_outcomes: dict[int, OutcomeKind] = {}
+    undo_orders: dict[AuthorId, bytes] = {}
+    """The signed submissions that authorize the undo: f+1 ``Worse`` reports or one operator's request."""
+    undo_from: IncidentStatus | None = None
+    """The incident's status when the undo was triggered."""
+    recovered: set[AuthorId] = set()
+    elapsed: dict[Step, set[AuthorId]] = {}
+
+    @property
+    def live(self) -> Proposal | None:
+        """The chosen proposal, or else the newest one that was not rejected."""
+        if self.chosen is not None:
+            return self.proposals[self.chosen]
+        waiting = [proposal for proposal in self.proposals.values() if not proposal.refused]
+        return waiting[-1] if waiting else None
+
+
+class Incident(msgspec.Struct):
+    """The state of one incident: a group of correlated anomalies, from first report to close."""
+
+    key: IncidentKey
+    subject: str
+    status: IncidentStatus
+    opened_at: int
+    """Sequence number of the first report."""
+    version: int = 1
+    """A counter that increases with every change that matters to an operator."""
+    anomalies: tuple[Anomaly, ...] = ()
+    witnesses: dict[AuthorId, tuple[Anomaly, ...]] = {}
+    """The agents that reported or confirmed the incident, each with the anomalies that it saw."""
+    attempts: list[Attempt] = []
+    closed_at: int = 0
+    tried: dict[Digest, int] = {}
+    """How often each action was certified in this incident, by action digest."""
+    acknowledged: "Timed | None" = None
+    """The latest acknowledgement, or None if there is none or it has expired."""
+    ended: Ended | None = None
+    """The operator's command, if the incident was closed manually."""
+
+    @property
+    def attempt(self) -> Attempt:
+        """The current attempt."""
+        return self.attempts[-1]
+
+    @property
+    def last_diagnosis(self) -> Diagnosed | None:
+        """The newest diagnosis of the newest attempt that has one."""
+        for attempt in reversed(self.attempts):
+            if attempt.diagnoses:
+                return list(attempt.diagnoses.values())[-1]
+        return None
+
+    @property
+    def told_diagnosis(self) -> Diagnosed | None:
+        """The diagnosis to show in reports, which is normally the newest one.
+
+        After a manual fix, a new diagnosis finds nothing. For such a closed incident this is the
+        last diagnosis whose plan most agents accepted.
+        """
+        newest = self.last_diagnosis
+        if newest is None or newest.hypotheses or not self.status.is_closed:
+            return newest
+        for attempt in reversed(self.attempts):
+            if OutcomeKind.DONE in attempt.outcomes.values():
+                break  # This action ran without ending the incident, so its diagnosis was wrong.
+            agreed = (
+                it.count(Verdict.ACCEPT) > it.count(Verdict.REJECT)
+                for it in attempt.proposals.values()
+            )
+            named = [it for it in attempt.diagnoses.values() if it.hypotheses]
+            if named and any(agreed):
+                return named[-1]
+        return newest
+
+    def move(self, status: IncidentStatus) -> None:
+        """Set the status and increment the version."""
+        self.status = status
+        self.version += 1
+
+
+class Case(msgspec.Struct):
+    """Incident state added in format 3. It is separate so that the state of older formats is unchanged."""
+
+    sources: dict[Source, set[AuthorId]] = {}
+    """The sources that opened the incident, each with the agents that have not cleared it yet."""
+    joined: dict[str, set[AuthorId]] = {}
+    """Subjects added to this incident because too many were open, each with the agents that reported it."""
+    eased: dict[int, set[AuthorId]] = {}
+    """By attempt, the agents that saw the service recovering before any action ran."""
+    outdated: dict[Digest, set[AuthorId]] = {}
+    """By proposal, the agents that reported it as outdated."""
+    renewed: int = 0
+    """Number of attempts that ended because their plan was outdated, without running any action."""
+
+
+class Timed(msgspec.Struct):
+    """An operator command that expires: a maintenance window or an acknowledgement."""
+
+    operator: AuthorId
+    order: Paused | Acknowledged
+    over: set[AuthorId] = set()
+    """The agents that reported the command as expired."""
+
+
+class Remembered(msgspec.Struct, frozen=True):
+    """The signature of a closed incident: its symptoms, its diagnosis and the results of its actions."""
+
+    incident: IncidentKey
+    closed_at: int
+    """The sequence number at which the incident was closed."""
+    status: IncidentStatus
+    signals: tuple[tuple[ServiceName, SignalKind], ...]
+    service: ServiceName
+    """The suspect in the final diagnosis, or empty if there was none."""
+    fault: FaultKind | None
+    repairs: tuple[tuple[ServiceName, str, bool], ...]
+    """Each executed action: its service, its name and whether it resolved the incident."""
+
+
+class Record(msgspec.Struct):
+    """How often one action fixed or failed to fix one service. Earned autonomy is based on it."""
+
+    helped: int = 0
+    failed: int = 0
+
+
+def record_key(service: str, repair: str) -> str:
+    """Return the key of the track record of ``repair`` on ``service``."""
+    return f"{service} {repair}"
+
+
+class ProbeState(msgspec.Struct):
+    """The SLO probe's latest result for one subject."""
+
+    counter: int
+    green: bool
+    held_ms: int
+
+
+class Happening(msgspec.Struct, frozen=True):
+    """An event that the state machine emits for an operation. Agents, the UI and the verifier read it."""
+
+    sequence_number: int
+    kind: str
+    """The tag of an applied operation, ``ignored``, or the name of a consequence.
+
+    Consequences include ``opened``, ``decided``, ``certificate``, ``attempt`` and ``closed``.
+    """
+    author: AuthorId
+    incident: IncidentKey | None = None
+    operation: Operation | None = None
+    note: str = ""
+    """Why the operation was ignored, or the new status."""
+
+
+def proposal_digest(author: AuthorId, proposed: Proposed) -> Digest:
+    """Return the ID of a proposal, by which assessments refer to it."""
+    return digest_of("proposal", author.encode(), encode(proposed))
+
+
+def in_order(value: object) -> object:
+    """Convert ``value`` to a form whose encoding does not depend on the hash seed.
+
+    Sets are sorted. Dicts become lists of pairs, because their log order is part of the state (the
+    newest diagnosis is the last one) and their keys may be invalid in a canonical map.
+    """
+    match value:
+        case dict():
+            return [(key, in_order(part)) for key, part in value.items()]
+        case set():
+            return sorted(value)
+        case list():
+            return [in_order(part) for part in value]
+        case msgspec.Struct() if not value.__struct_config__.frozen:
+            return [in_order(getattr(value, name)) for name in value.__struct_fields__]
+        case _:
+            return value

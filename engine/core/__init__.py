@@ -1,0 +1,1 @@
+"""Types, encoding, signatures, statistics and process handling that every other package uses."""

@@ -1,0 +1,152 @@
+"""Bindings from manifest services to AWS resources, and the IDs of their instances. No I/O.
+
+An instance's fencing number is derived from its AWS ID (a task ID or an EC2 instance ID). An action
+therefore targets exactly one instance, as it does on a host by PID and start time.
+"""
+
+from collections.abc import Iterable, Mapping
+from datetime import datetime
+from typing import Any
+
+import msgspec
+
+from engine.core.types import Generation
+
+ID_DIGITS = 12
+"""Number of hex digits of an ID that form the fencing number: 48 bits, below any wire limit."""
+
+NO_GENERATION = Generation(0, 0, "")
+"""Placeholder for resources whose instances AWS does not distinguish."""
+
+
+class EcsService(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="ecs"):
+    """An ECS service with one task. Its release is its task definition, ``family:revision``."""
+
+    cluster: str
+    service: str
+
+
+class LambdaAlias(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="lambda"):
+    """A Lambda function behind an alias. Its release is the version that the alias points to."""
+
+    function: str
+    alias: str
+
+
+class AutoScalingGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="asg"):
+    """An Auto Scaling group with one instance. Its release is the launch template's version."""
+
+    group: str
+    template: str
+    """Name of the launch template."""
+
+
+class SsmDocument(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="ssm"):
+    """A service on a managed instance that an SSM document restarts.
+
+    The operator supplies the document and its parameters. They never contain telemetry.
+    """
+
+    document: str
+    instance: str
+    parameters: dict[str, list[str]] = {}
+
+
+Binding = EcsService | LambdaAlias | AutoScalingGroup | SsmDocument
+
+
+class Run(msgspec.Struct, frozen=True):
+    """One running copy of a service as AWS reports it: a task, an EC2 instance or a Lambda version."""
+
+    id: str
+    """The task ARN, EC2 instance ID or Lambda function version."""
+    generation: Generation
+    alive: bool
+    """Whether the instance is running and no stop was requested. A stop can take half a minute."""
+    is_ending: bool = False
+    """Whether a stop was requested."""
+    takes_all: bool = True
+    """False while an alias routes some of its calls to another version."""
+
+
+def fencing_number(identity: str) -> int:
+    """Return the fencing number for the AWS ID ``identity``.
+
+    Raises:
+        ValueError: The ID is not a hexadecimal AWS ID.
+    """
+    return int(identity.rpartition("/")[2].rpartition("-")[2][:ID_DIGITS], 16)
+
+
+def newest_task(tasks: list[Mapping[str, Any]]) -> Run | None:
+    """Return the running task, else the one that ran last, or None if there is none.
+
+    ``tasks`` comes from ``DescribeTasks``.
+    """
+    runs = [_task(task) for task in tasks]
+    return max(runs, key=lambda run: (run.alive, run.generation.started_ms), default=None)
+
+
+def tasks_by_service(tasks: Iterable[Mapping[str, Any]]) -> dict[str, list[Mapping[str, Any]]]:
+    """Group the tasks of one cluster by the name of the ECS service that started them."""
+    found: dict[str, list[Mapping[str, Any]]] = {}
+    for task in tasks:
+        kind, _, service = str(task.get("group", "")).partition(":")
+        if kind == "service":
+            found.setdefault(service, []).append(task)
+    return found
+
+
+def _task(task: Mapping[str, Any]) -> Run:
+    started = task.get("startedAt") or task.get("createdAt")
+    is_ending = task.get("desiredStatus") == "STOPPED"
+    return Run(
+        task["taskArn"],
+        Generation(
+            fencing_number(task["taskArn"]),
+            millis(started),
+            task["taskDefinitionArn"].rpartition("/")[2],
+        ),
+        task.get("lastStatus") == "RUNNING" and not is_ending,
+        is_ending,
+    )
+
+
+def newest_instance(group: Mapping[str, Any]) -> Run | None:
+    """Return the in-service instance of a group from ``DescribeAutoScalingGroups``."""
+    found = []
+    for instance in group.get("Instances", ()):
+        version = str(instance.get("LaunchTemplate", {}).get("Version", ""))
+        number = fencing_number(instance["InstanceId"])
+        alive, is_ending = instance.get("LifecycleState") == "InService", _is_ending(instance)
+        found.append(Run(instance["InstanceId"], Generation(number, 0, version), alive, is_ending))
+    return max(found, key=lambda run: (run.alive, not run.is_ending), default=None)
+
+
+def outdated_instances(group: Mapping[str, Any], release: str) -> list[str]:
+    """Return the IDs of the group's instances that run a version other than ``release``.
+
+    A group uses a new template version only for new instances. It does not replace existing ones.
+    """
+    return [
+        instance["InstanceId"]
+        for instance in group.get("Instances", ())
+        if str(instance.get("LaunchTemplate", {}).get("Version", "")) != release
+        and not _is_ending(instance)
+    ]
+
+
+def _is_ending(instance: Mapping[str, Any]) -> bool:
+    return str(instance.get("LifecycleState", "")).startswith(("Terminat", "Detach"))
+
+
+def version_run(alias: Mapping[str, Any]) -> Run:
+    """Return the version that a ``GetAlias`` response points to. It always counts as alive."""
+    version = str(alias["FunctionVersion"])
+    weights = (alias.get("RoutingConfig") or {}).get("AdditionalVersionWeights") or {}
+    return Run(version, Generation(0, 0, version), alive=True, takes_all=not any(weights.values()))
+
+
+def millis(at: datetime | None) -> int:
+    """Convert ``at`` to Unix milliseconds. Return 0 for None."""
+    return 0 if at is None else round(at.timestamp() * 1_000)

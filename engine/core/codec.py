@@ -1,0 +1,137 @@
+"""Canonical encoding (MessagePack through msgspec) and SHA-256 digests.
+
+A struct has exactly one valid encoding. ``decode`` rejects input that does not encode back to the same bytes.
+"""
+
+import hashlib
+import struct
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import msgspec
+
+from engine.core.types import Digest, Signed
+
+T = TypeVar("T")
+
+MAX_FRAME_BYTES = 1 << 20
+"""Larger input is rejected without decoding."""
+
+_length_of = struct.Struct(">Q").pack
+_encoder = msgspec.msgpack.Encoder(order="deterministic")
+_readers: dict[Any, Callable[[bytes], Any]] = {}
+
+NO_DIGEST = Digest(bytes(32))
+"""All-zero placeholder for an absent digest."""
+
+
+class Malformed(ValueError):
+    """The input is invalid, for example bytes that are not the canonical encoding of the expected type."""
+
+
+encode: Callable[[Any], bytes] = _encoder.encode
+"""Return the canonical encoding of any msgspec value."""
+
+
+def reader_of(kind: type[T]) -> Callable[[bytes], T]:
+    """Return a faster equivalent of ``decode`` for one type, for use in hot paths.
+
+    ``kind`` may be a union of tagged structs.
+    """
+    decoder: msgspec.msgpack.Decoder[T] = msgspec.msgpack.Decoder(kind)
+    from_bytes, to_bytes = decoder.decode, _encoder.encode
+    name = getattr(kind, "__name__", kind)
+
+    def read(data: bytes) -> T:
+        if len(data) > MAX_FRAME_BYTES:
+            raise Malformed(f"{len(data)} bytes are over the limit of {MAX_FRAME_BYTES}")
+        try:
+            value = from_bytes(data)
+        except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
+            raise Malformed(str(error)) from None
+        if to_bytes(value) != data:
+            raise Malformed(f"not the canonical encoding of {name}")
+        return value
+
+    return read
+
+
+def opener_of(kind: type[T]) -> Callable[[bytes], T]:
+    """Return a function that decodes the ``kind`` inside an encoded ``Signed``, without verifying it.
+
+    It is as strict as ``reader_of`` about both envelope and payload, and faster than decoding them
+    separately.
+    """
+    read_signed = msgspec.msgpack.Decoder(Signed).decode
+    decoder: msgspec.msgpack.Decoder[T] = msgspec.msgpack.Decoder(kind)
+    from_bytes, to_bytes = decoder.decode, _encoder.encode
+    name = getattr(kind, "__name__", kind)
+
+    def read(data: bytes) -> T:
+        if len(data) > MAX_FRAME_BYTES:
+            raise Malformed(f"{len(data)} bytes are over the limit of {MAX_FRAME_BYTES}")
+        try:
+            payload = read_signed(data).payload
+            value = from_bytes(payload)
+        except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
+            raise Malformed(str(error)) from None
+        # The canonical envelope is the shortest one, and no envelope adds fewer than 69 bytes, so
+        # checking its length is enough.
+        around = len(data) - len(payload)
+        if (around != 69 and around != _around(payload)) or to_bytes(value) != payload:
+            raise Malformed(f"not the canonical encoding of a signed {name}")
+        return value
+
+    return read
+
+
+def _around(payload: bytes) -> int:
+    """Return the number of bytes that a canonical ``Signed`` adds around ``payload``."""
+    size = len(payload)
+    return 69 if size < 1 << 8 else 70 if size < 1 << 16 else 72
+
+
+def parts_of(signed: bytes) -> tuple[bytes, bytes]:
+    """Return the payload and the signature of an encoded ``Signed`` that was already validated.
+
+    The encoding is canonical and the signature has 64 bytes, so both offsets follow from the length.
+    """
+    size = len(signed)  # A longer payload has a longer length prefix.
+    start = 3 if size < 69 + (1 << 8) else 4 if size < 70 + (1 << 16) else 6
+    return signed[start:-66], signed[-64:]
+
+
+def decode(data: bytes, kind: type[T]) -> T:
+    """Decode ``data``, which must be the canonical encoding of a value of type ``kind``.
+
+    Raises:
+        Malformed: The data is too long, not MessagePack, of another type, or not canonical.
+    """
+    read = _readers.get(kind)
+    if read is None:
+        read = _readers[kind] = reader_of(kind)
+    value: T = read(data)
+    return value
+
+
+def digest_of(domain: str, *parts: bytes) -> Digest:
+    """Return the SHA-256 of a domain and length-prefixed parts, so that different uses never collide."""
+    return digester_of(domain)(*parts)
+
+
+def digester_of(domain: str, *first: bytes) -> Callable[..., Digest]:
+    """Return a version of ``digest_of`` with ``domain`` and the parts ``first`` already applied.
+
+    The common prefix is hashed only once.
+    """
+    begun = hashlib.sha256()
+    for part in (domain.encode(), *first):
+        begun.update(_length_of(len(part)) + part)
+
+    def digest(*parts: bytes) -> Digest:
+        hasher = begun.copy()
+        for part in parts:
+            hasher.update(_length_of(len(part)) + part)
+        return Digest(hasher.digest())
+
+    return digest

@@ -1,0 +1,106 @@
+"""The engine's interfaces to the outside world. Each has more than one real implementation."""
+
+from collections.abc import Callable, Sequence
+from typing import Protocol
+
+import msgspec
+
+from engine.core.types import Entry, Generation, OutcomeKind, Repair
+
+Handler = Callable[[str, bytes], None]
+"""Callback for one message's subject and payload. It must return at once and bound its own queue."""
+
+
+class Bus(Protocol):
+    """An untrusted message transport between processes, with no delivery guarantee.
+
+    Tests and simulations use ``engine.consensus.bus.memory``, and everything else uses NATS
+    (``engine.consensus.bus.nats``). Subjects are dot-separated tokens. In a subscription, ``*`` matches one
+    token.
+    """
+
+    async def publish(self, subject: str, payload: bytes) -> None:
+        """Send ``payload`` to the current subscribers of ``subject``. Without any, it is lost."""
+        ...
+
+    async def subscribe(self, subject: str, handler: Handler) -> None:
+        """Call ``handler`` for each message on ``subject``, in order of arrival."""
+        ...
+
+    @property
+    def dropped(self) -> int:
+        """Number of messages dropped because a queue was full."""
+        ...
+
+    async def close(self) -> None:
+        """Stop all subscriptions."""
+        ...
+
+
+class EntryStore(Protocol):
+    """A ledger of ordered batches, appended in sequence.
+
+    Appended entries survive a process crash. They are guaranteed to survive a power failure only
+    after ``sync``.
+    """
+
+    def append(self, entries: Sequence[Entry], received_ns: int) -> None:
+        """Append the next entries atomically.
+
+        Raises:
+            ValueError: The entries are not next in sequence.
+        """
+        ...
+
+    def sync(self) -> None:
+        """Flush all appended entries to disk."""
+        ...
+
+    def read(self, first: int, limit: int) -> Sequence[Entry]:
+        """Return up to ``limit`` entries, starting at sequence number ``first``."""
+        ...
+
+    @property
+    def head(self) -> tuple[int, bytes]:
+        """Sequence number and chain digest of the last entry, or ``(0, genesis)`` if the ledger is empty."""
+        ...
+
+
+class ActionKey(msgspec.Struct, frozen=True):
+    """The idempotency key of one step of a certified plan. An action is executed once per key."""
+
+    certificate: bytes
+    step: int
+    undo: bool = False
+
+
+class Report(msgspec.Struct, frozen=True):
+    """An executor's result for one action."""
+
+    outcome: OutcomeKind
+    generation: Generation | None = None
+    """The process instance that is now running."""
+    reason: str = ""
+    """One of a few fixed explanations for users. It is never parsed."""
+
+
+class Executor(Protocol):
+    """Executes actions on real services. Only the actuator has one, and nothing else makes changes."""
+
+    async def perform(self, key: ActionKey, action: Repair) -> Report:
+        """Execute ``action`` unless its precondition no longer holds.
+
+        The call is idempotent: repeating a ``key`` returns the result of the first call.
+
+        Raises:
+            OSError: The executor is unreachable, so the outcome is unknown.
+        """
+        ...
+
+    async def observe(self, key: ActionKey, action: Repair) -> Report:
+        """Return the outcome of ``key``: done, not done (so it may be executed), or unknown.
+
+        Raises:
+            OSError: The executor is unreachable, so the outcome is unknown.
+        """
+        ...

@@ -1,0 +1,81 @@
+"""An append-only file that stays consistent when a write fails, for an agent's vote log and statement log."""
+
+import os
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from engine.core.io.files import PRIVATE, replace_file, sync_names
+
+
+class AppendFile:
+    """A file of records. After any failure, the next ``append`` first repairs what the failure left."""
+
+    def __init__(self, path: Path, end: int) -> None:
+        """Open the existing file at ``path`` and truncate it to ``end``, the end of its last complete record."""
+        self._path = path
+        self._descriptor = os.open(path, os.O_WRONLY | os.O_APPEND)
+        self._end = end
+        self._may_be_replaced = False
+        try:
+            self._cut()
+        except OSError:
+            self.close()
+            raise
+
+    def append(self, record: bytes) -> None:
+        """Add ``record``. It is on the disk when this returns.
+
+        Raises:
+            OSError: the record may not be durable, and must not be acted on.
+        """
+        self._reopen()
+        self._cut()
+        try:
+            rest = memoryview(record)
+            while rest:
+                rest = rest[os.write(self._descriptor, rest) :]
+            os.fdatasync(self._descriptor)
+        except OSError:
+            with suppress(
+                OSError
+            ):  # The next append, or the next start, truncates the partial record.
+                self._cut()
+            raise
+        self._end += len(record)
+
+    def replace(self, content: Iterable[bytes]) -> None:
+        """Replace the whole file.
+
+        Raises:
+            OSError: the file has either its old or its new content.
+        """
+        self._may_be_replaced = True
+        replace_file(self._path, content, mode=PRIVATE, durable=True)
+        self._reopen()
+
+    def _reopen(self) -> None:
+        """Reopen the file if it was replaced, even by a replacement that failed after its rename.
+
+        Records written to the old descriptor would be lost.
+        """
+        if not self._may_be_replaced:
+            return
+        found = self._path.stat()
+        if not os.path.samestat(found, os.fstat(self._descriptor)):
+            sync_names(self._path.parent)
+            descriptor = os.open(self._path, os.O_WRONLY | os.O_APPEND)
+            self.close()
+            self._descriptor, self._end = descriptor, found.st_size
+        self._may_be_replaced = False
+
+    def _cut(self) -> None:
+        if os.fstat(self._descriptor).st_size > self._end:
+            os.ftruncate(self._descriptor, self._end)
+            os.fsync(self._descriptor)
+
+    def close(self) -> None:
+        """Close the file. A second call does nothing."""
+        if self._descriptor >= 0:
+            os.close(self._descriptor)
+            self._descriptor = -1

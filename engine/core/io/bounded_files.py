@@ -1,0 +1,44 @@
+"""Reading of untrusted files with a size limit."""
+
+from pathlib import Path
+
+from engine.core.codec import Malformed
+from engine.core.io.text_encoding import encoding_of
+
+STATE_BYTES = 16 << 20
+"""Size limit for the state files that our processes share. The largest of them fits."""
+
+
+def in_words(size: int) -> str:
+    """Format a size in bytes as MiB or KiB."""
+    return f"{size >> 20} MiB" if size >= 1 << 20 else f"{size >> 10} KiB"
+
+
+def bytes_in(path: Path, most: int, remedy: str) -> bytes:
+    """Read a file of at most ``most`` bytes. Reading stops just past that limit.
+
+    Raises:
+        OSError: The file cannot be read.
+        Malformed: The file is too large. The message gives the file, the limit and ``remedy``.
+    """
+    with path.open("rb") as file:
+        data = file.read(most + 1)
+    if len(data) > most:
+        raise Malformed(f"{path}: longer than {in_words(most)}; {remedy}")
+    return data
+
+
+def text_in(path: Path, most: int, remedy: str) -> str:
+    """Read a text file of at most ``most`` bytes, in any Unicode encoding, and normalize line endings.
+
+    Raises:
+        OSError: The file cannot be read.
+        Malformed: The file is too large or not Unicode text. The message gives the file and the fix.
+    """
+    data = bytes_in(path, most, remedy)
+    try:
+        text = data.decode(encoding_of(data))
+    except UnicodeDecodeError as error:
+        line = data.count(b"\n", 0, error.start) + 1
+        raise Malformed(f"{path}: line {line} is no UTF-8; save the file as UTF-8") from None
+    return text.removeprefix("\ufeff").replace("\r\n", "\n")

@@ -1,0 +1,95 @@
+"""Decoding of untrusted JSON with limits on the number of values and on nesting. No I/O.
+
+A limit on bytes does not bound memory: an empty list is two bytes of JSON and sixty in memory.
+Values are therefore counted before decoding. Each network reader sets a limit far above what real
+senders need.
+"""
+
+import gc
+from collections.abc import Generator
+from contextlib import contextmanager
+from typing import TypeVar
+
+import msgspec
+
+from engine.core.codec import Malformed
+
+__all__ = ["MOST_DEPTH", "TooMuch", "check", "read", "uncollected"]
+
+T = TypeVar("T")
+
+MOST_DEPTH = 64
+"""Maximum nesting of arrays and objects. Real documents have about a dozen levels."""
+
+
+class TooMuch(Malformed):
+    """The input exceeds a limit, whether or not it is valid JSON. The message gives the limit."""
+
+
+_OTHER_SIGNS = bytes(set(range(256)) - set(b'[]{},"'))
+_BRACKETS = bytes.maketrans(b"{}", b"[]")
+
+
+def check(data: bytes, most_values: int, most_depth: int = MOST_DEPTH) -> None:
+    """Reject ``data`` if it exceeds the limits. The JSON syntax is not checked.
+
+    Raises:
+        TooMuch: There are more than ``most_values`` values, or more than ``most_depth`` levels.
+    """
+    begun = data.count(b"[") + data.count(b"{")
+    if begun <= most_depth and begun + data.count(b",") <= most_values:
+        return
+    signs = _signs(data)
+    values = signs.count(b",") + signs.count(b"[") + signs.count(b"{")
+    if values > most_values:
+        raise TooMuch(f"{values:,} values are over the limit of {most_values:,}")
+    # Each round removes the innermost pairs of brackets, which is one level of nesting.
+    brackets = signs.translate(_BRACKETS, b",")
+    for _ in range(most_depth):
+        brackets = brackets.replace(b"[]", b"")
+        if b"[]" not in brackets:
+            break
+    if b"[]" in brackets or len(brackets) > most_depth:
+        raise TooMuch(f"it is nested more than {most_depth} deep")
+
+
+def _signs(data: bytes) -> bytes:
+    """Return the commas and brackets of ``data`` that are outside strings."""
+    if b"\\" in data:
+        data = data.replace(b"\\\\", b"").replace(b'\\"', b"")
+    # Two adjacent quotes have no comma or bracket between them, so the pair can be dropped.
+    signs = data.translate(None, _OTHER_SIGNS).replace(b'""', b"")
+    return b"".join(signs.split(b'"')[::2]) if b'"' in signs else signs
+
+
+@contextmanager
+def uncollected() -> Generator[None]:
+    """Disable the garbage collector while many objects are created.
+
+    Decoded values contain no cycles. Without collection, decoding takes half the time and scales
+    linearly with the input.
+    """
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
+def read(data: bytes | str, kind: type[T], most_values: int, most_depth: int = MOST_DEPTH) -> T:
+    """Decode ``data`` as a value of type ``kind``.
+
+    Raises:
+        TooMuch: There are more than ``most_values`` values, or more than ``most_depth`` levels.
+        Malformed: The data is not JSON or does not match ``kind``.
+    """
+    if isinstance(data, str):
+        data = data.encode(errors="replace")
+    check(data, most_values, most_depth)
+    try:
+        with uncollected():
+            return msgspec.json.decode(data, type=kind)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise Malformed(str(error)) from None

@@ -1,0 +1,40 @@
+"""Size limits for the output of external commands, checked before parsing. No I/O."""
+
+import json
+from typing import Any
+
+from engine.core.io.bounded_json import uncollected
+
+MAX_BYTES = 64 << 20
+"""Maximum output size: enough for a namespace with a few thousand pods."""
+MAX_OBJECTS = 1_000_000
+"""Maximum number of JSON objects and arrays.
+
+A few thousand pods have a few hundred thousand, and an empty one takes thirty times its text size in memory.
+"""
+
+
+def objection_to(text: str) -> str:
+    """Return an error message if ``text`` has too many objects to parse, or else an empty string."""
+    count = text.count("{") + text.count("[")
+    if count > MAX_OBJECTS:
+        return f"it prints {count:,} objects, and {MAX_OBJECTS:,} are read: ask for less of it"
+    return ""
+
+
+@uncollected()
+def json_in(text: str | bytes) -> Any:  # noqa: ANN401 -- as other programs print it
+    """Parse a command's JSON output.
+
+    Raises:
+        ValueError: The output is not JSON, is nested too deeply, or is too large.
+    """
+    if isinstance(text, bytes):
+        text = text.decode()
+    objection = objection_to(text)
+    if objection:
+        raise ValueError(objection)
+    try:
+        return json.loads(text)
+    except RecursionError:
+        raise ValueError("it is nested too deep") from None

@@ -1,0 +1,99 @@
+"""Reading and writing of the user's TOML files, with limits that keep parsing within about a second."""
+
+import re
+import stat
+import tomllib
+from pathlib import Path
+from typing import Any
+
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import text_in
+from engine.core.io.bounded_json import uncollected
+from engine.core.io.files import replace_file
+from engine.core.io.text_encoding import encoding_of
+
+BOM = "\ufeff"
+MAX_BYTES = 1 << 20
+"""Maximum file size: enough for 512 services with two kilobytes each, including their calls."""
+MAX_PARTS = 1 << 16
+"""Maximum number of tables, lists, keys and values, estimated by counting separators.
+
+A fleet of 512 services has 40,000, and Python's parser takes about a second at this limit.
+"""
+MAX_DOTS = 32
+"""Maximum number of dots in one key. Parsing time grows quadratically with it."""
+_SIGNS = "=,[{."
+_LONG_KEY = re.compile(
+    rf"""(?:^|[\[{{,])[ \t]*+(?:(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+\.[ \t]*+){{{MAX_DOTS + 1}}}""",
+    re.MULTILINE,
+)
+
+
+def tables_in(path: Path) -> dict[str, Any]:
+    """Read and parse a TOML file.
+
+    Raises:
+        OSError: The file cannot be read.
+        Malformed: The file is too large or not TOML. The message gives the file, the location and the fix.
+    """
+    text = toml_text(path)
+    try:
+        return parsed(text)
+    except Malformed as error:
+        raise Malformed(f"{path}: {error}") from None
+
+
+def toml_text(path: Path) -> str:
+    """Return the unparsed text of a TOML file, for editing or forwarding.
+
+    Raises:
+        OSError: The file cannot be read.
+        Malformed: The file is too large or is not text.
+    """
+    return text_in(path, MAX_BYTES, "leave out what is not needed")
+
+
+def replace_toml(path: Path, text: str) -> None:
+    """Write ``text`` to ``path``, keeping the encoding, line endings and permissions of an existing file.
+
+    Raises:
+        OSError: The file cannot be written.
+    """
+    try:
+        with path.open("rb") as file:
+            start, mode = file.read(MAX_BYTES), stat.S_IMODE(path.stat().st_mode)
+    except FileNotFoundError:
+        replace_file(path, text)
+        return
+    encoding = encoding_of(start)  # This codec also writes the byte-order mark.
+    styled = styled_like(text, start.decode(encoding, errors="replace"))
+    replace_file(path, styled.encode(encoding), mode=mode)
+
+
+def styled_like(text: str, original: str) -> str:
+    """Return ``text`` with the byte-order mark and the line endings of ``original``."""
+    plain = text.removeprefix(BOM).replace("\r\n", "\n")
+    is_crlf = 2 * original.count("\r\n") > original.count("\n")
+    return BOM * original.startswith(BOM) + (plain.replace("\n", "\r\n") if is_crlf else plain)
+
+
+@uncollected()
+def parsed(text: str) -> dict[str, Any]:
+    """Parse ``text`` as TOML.
+
+    Raises:
+        Malformed: The text has too many elements or is not TOML. The message gives the location.
+    """
+    parts = sum(map(text.count, _SIGNS))
+    if parts > MAX_PARTS:
+        raise Malformed(f"{parts} keys and values; {MAX_PARTS} are read: leave some out")
+    if (found := _LONG_KEY.search(text)) is not None:
+        line = text.count("\n", 0, found.end()) + 1
+        raise Malformed(f"line {line}: a key with over {MAX_DOTS} dots; write tables instead")
+    try:
+        return tomllib.loads(text)
+    except (
+        ValueError,
+        RecursionError,
+    ) as error:  # ValueError also covers a number that is too long.
+        raise Malformed(f"no TOML: {error}; write it anew") from None

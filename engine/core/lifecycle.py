@@ -1,0 +1,497 @@
+"""The lifecycle of a service's process: its state, and who initiated that state. No I/O.
+
+Each orchestrator report advances the lifecycle (``follow``). An observer combines it with its own
+health checks (``heard``, ``answered``), and the first healthy response ends a start. This
+distinguishes manual stops, restarts and deployments from failures, for any orchestrator.
+"""
+
+from enum import StrEnum
+from typing import Protocol
+
+import msgspec
+
+from engine.core.types import Alteration as What
+from engine.core.types import Doer as Who
+
+__all__ = [
+    "CLEAN",
+    "STARTS",
+    "WANTED_GONE",
+    "Course",
+    "Event",
+    "Hold",
+    "Life",
+    "Phase",
+    "State",
+    "Told",
+    "View",
+    "What",
+    "Who",
+    "answered",
+    "failed_request",
+    "follow",
+    "heard",
+]
+
+UNKNOWN_START_MS = 120_000
+"""Time allowed for a start if none was observed yet. Java and databases need a minute on a busy machine."""
+LEAST_START_MS = 30_000
+"""Minimum time allowed for a start, even if all were faster. A new release may unpack or migrate first."""
+SLOWER_TIMES = 2
+"""Factor by which a start may exceed the longest observed start."""
+MIN_RESTART_GRACE_MS = 60_000
+"""A process that a person or a deployment started is not restarted sooner, however fast earlier starts were."""
+START_OUTAGE_MS = 25_000
+"""Requests may fail this long during a start, unless the service is known to start more slowly."""
+STOP_OUTAGE_MS = 20_000
+"""Requests may fail this long after a manual stop, which may be the first half of a restart."""
+ERRORS_OUTAGE_MS = 3_000
+"""A service that has started may answer with errors this long, while it opens its connections."""
+MAX_FIRST_START_MS = 35_000
+"""Maximum by which one observed start may raise the usual start time, since it may have been an outage."""
+MAX_DEPLOYMENT_MS = 1_800_000
+"""A container that has waited longer than this to start belongs to an abandoned deployment."""
+WATCHED_MS = 5_000
+"""A start's duration is measured only if the process instance was first seen within this time.
+
+A service without a health check counts as started after the same time, once its orchestrator
+reports it as up.
+"""
+MOST_BRIEF = 2
+"""Maximum consecutive process instances that are short-lived or never serve and still count as manual work.
+
+After more than this, the service is considered to be failing.
+"""
+SAME_RUN_MS = 500
+"""How much the start time of one process instance may differ between two polls."""
+CLEAN = "code 0"
+"""The exit status of a process that finished successfully."""
+NOT_YET = "it has not run yet"
+"""The exit status that is shown for a job that has never run."""
+ON_DEMAND = "idle until it is needed"
+"""The exit status of a service that its orchestrator starts on the next request."""
+
+
+class State(StrEnum):
+    """The lifecycle state of a service's process."""
+
+    STARTING = "starting"
+    """Starting for the first time, or restarted automatically by the orchestrator."""
+    RESTARTED = "restarted"
+    """Restarted by a person or a deployment, and not serving yet."""
+    MENDED = "restarted by the swarm"
+    """Restarted by the swarm, and not serving yet."""
+    SERVING = "serving"
+    ENDED = "ended well"
+    """Finished its work, as the orchestrator expects."""
+    QUIT = "not running"
+    """Exited cleanly on its own, although other services need it to keep running."""
+    STOPPED = "stopped on purpose"
+    DEAD = "dead"
+
+
+STARTS = frozenset({State.STARTING, State.RESTARTED, State.MENDED})
+WANTED_GONE = frozenset({State.ENDED, State.STOPPED})
+"""The states in which the process is intentionally not running."""
+
+
+class Phase(StrEnum):
+    """What the orchestrator is doing with a process. ``NONE`` if it is simply running or was given up."""
+
+    NONE = ""
+    STARTING = "starting"
+    """The process was started but is not reported as up yet."""
+    STOPPING = "stopping"
+    """A stop was requested."""
+    RETRYING = "retrying"
+    """The process exited and will be restarted automatically."""
+    ENDED = "ended"
+    """The process exited as expected."""
+
+
+class Hold(StrEnum):
+    """Work in progress that blocks all actions on a service. The value is the reason shown to users."""
+
+    NONE = ""
+    DEPLOYMENT = "a deployment is in progress"
+    UPGRADE = "a package upgrade is in progress"
+
+
+class Event(msgspec.Struct, frozen=True):
+    """A lifecycle event of a service, such as a crash, restart or release."""
+
+    service: str
+    what: What
+    by: Who
+    at_ms: int
+    """Unix milliseconds as recorded by the orchestrator, or else when the event was observed."""
+
+
+class Life(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """A process's lifecycle according to its orchestrator alone, which cannot determine ``SERVING``."""
+
+    state: State
+    since_ms: int
+    """When the state began, in Unix milliseconds, or 0 if unknown. For a start, the process's start time."""
+    by: Who = Who.UNKNOWN
+    again: bool = False
+    """Whether the orchestrator restarts the process after a crash: it will if dead, and has if starting."""
+    up_ms: int = 0
+    """Since when the orchestrator reports the process as up, or 0 if it does not."""
+    may_take_ms: int = 0
+    """The orchestrator's timeout for this start, or 0 if it reports none."""
+    ordered_ms: int = 0
+    """When this start was requested, if the process began later. Otherwise 0."""
+    hold: Hold = Hold.NONE
+    is_unconfirmed: bool = False
+    """Whether the orchestrator is late with its answer, so that this state may be out of date."""
+
+
+class Told(Protocol):
+    """One orchestrator reading of a service, such as ``engine.remediation.orchestrators.status_parsing.Look``."""
+
+    @property
+    def alive(self) -> bool: ...
+    @property
+    def run(self) -> str: ...
+    @property
+    def started_ms(self) -> int: ...
+    @property
+    def ended_ms(self) -> int: ...
+    @property
+    def release(self) -> str: ...
+    @property
+    def on_purpose(self) -> bool: ...
+    @property
+    def phase(self) -> Phase: ...
+    @property
+    def restarts(self) -> int: ...
+    @property
+    def last_exit(self) -> str: ...
+    @property
+    def replaced_by(self) -> Who | None: ...
+    @property
+    def replicas(self) -> int: ...
+    @property
+    def made(self) -> str: ...
+    @property
+    def may_take_ms(self) -> int: ...
+
+
+# --- lifecycle from orchestrator reports ----------------------------------------------------------
+
+
+class Course(msgspec.Struct, frozen=True):
+    """The state of one service that is carried from one poll to the next."""
+
+    life: Life
+    run: str
+    release: str
+    restarts: int
+    replicas: int
+    made: str = ""
+
+
+def follow(
+    service: str, known: Course | None, told: Told, now_ms: int, *, ours: bool = False
+) -> tuple[Course, tuple[Event, ...]]:
+    """Apply the reading ``told``, and return the new state and the events since the previous poll.
+
+    Set ``ours`` while the swarm is acting on the service.
+    """
+    life = _life(known, told, now_ms, ours=ours)
+    release = told.release or (known.release if known is not None else "")
+    course = Course(life, told.run, release, told.restarts, told.replicas, told.made)
+    return course, tuple(_events(service, known, course, told, now_ms, ours=ours))
+
+
+def _life(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life:
+    before = known.life if known is not None else None
+    if told.alive or told.phase is Phase.STARTING:
+        if told.phase is not Phase.STOPPING:
+            return _running(known, told, now_ms, ours=ours)
+        state, by = State.STOPPED, Who.PERSON
+    elif told.on_purpose:
+        state, by = State.STOPPED, Who.PERSON
+    elif told.phase is Phase.ENDED:
+        state, by = State.ENDED, Who.UNKNOWN
+    else:
+        state, by = State.DEAD, Who.UNKNOWN
+    if ours:
+        state, by = State.MENDED, Who.SWARM  # It is down because the swarm is restarting it.
+    again = state is State.DEAD and told.phase is Phase.RETRYING
+    same = before is not None and before.state is state
+    since_ms = before.since_ms if before is not None and same else told.ended_ms or now_ms
+    return Life(state, since_ms, by, again)
+
+
+def _running(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life:
+    """Return the lifecycle of a process instance that is running or starting."""
+    life = _begun(known, told, now_ms, ours=ours)
+    return msgspec.structs.replace(life, may_take_ms=told.may_take_ms)
+
+
+def _begun(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life:
+    up_ms = now_ms if told.phase is Phase.NONE else 0
+    if known is None:
+        # On the first poll the history is unknown, and the process may be very old. A process that
+        # is not running yet gets its start allowance from now.
+        since_ms = told.started_ms or (0 if told.alive else now_ms)
+        return Life(State.STARTING, since_ms, up_ms=up_ms)
+    before = known.life
+    is_same = told.run == known.run and told.restarts <= known.restarts
+    if (is_same or _is_scaled_down(known, told)) and before.state in STARTS:
+        return msgspec.structs.replace(before, up_ms=before.up_ms or up_ms)
+    if _is_named_now(known, told):
+        since_ms = told.started_ms or before.since_ms
+        ordered_ms = before.ordered_ms or before.since_ms
+        return msgspec.structs.replace(
+            before, since_ms=since_ms, up_ms=up_ms, ordered_ms=ordered_ms
+        )
+    if is_same and known.run and before.state is State.STOPPED:
+        return Life(State.STARTING, told.started_ms, up_ms=up_ms)  # The stop did not happen.
+    since_ms = told.started_ms or now_ms
+    if ours:
+        return Life(State.MENDED, since_ms, Who.SWARM, up_ms=up_ms)
+    if before.state is State.ENDED and not _differ(known.release, told.release):
+        # A timer or a similar scheduler started it, so this is not manual work.
+        return Life(State.STARTING, since_ms, Who.ORCHESTRATOR, up_ms=up_ms)
+    if _by_itself(known, told):
+        broke = told.last_exit != CLEAN
+        return Life(State.STARTING, since_ms, Who.ORCHESTRATOR, again=broke, up_ms=up_ms)
+    is_new = _differ(known.release, told.release) or _differ(known.made, told.made)
+    by = Who.DEPLOYMENT if is_new else told.replaced_by or Who.PERSON
+    return Life(State.RESTARTED, since_ms, by, up_ms=up_ms)
+
+
+def _is_scaled_down(known: Course, told: Told) -> bool:
+    """Check whether replicas were removed and no process was started."""
+    is_older = 0 < told.started_ms <= known.life.since_ms and told.restarts <= known.restarts
+    is_fewer = 0 < told.replicas < known.replicas
+    return is_fewer and is_older and not _differ(known.release, told.release)
+
+
+def _is_named_now(known: Course, told: Told) -> bool:
+    """Check whether a start that was reported without a process instance ID now has one."""
+    return known.life.state in STARTS and not known.run and bool(told.run) and not told.restarts
+
+
+def _differ(before: str, now: str) -> bool:
+    """Check whether both values are known and differ."""
+    return bool(before and now) and before != now
+
+
+def _by_itself(known: Course, told: Told) -> bool:
+    """Check whether the orchestrator restarted the service automatically after it exited."""
+    if told.replaced_by is not None:
+        return told.replaced_by is Who.ORCHESTRATOR
+    # The orchestrator counts only its automatic restarts. Any other start was requested.
+    return told.restarts > known.restarts or known.life.again
+
+
+def _events(
+    service: str, known: Course | None, now: Course, told: Told, now_ms: int, *, ours: bool
+) -> list[Event]:
+    if known is None:
+        return []
+    found: list[Event] = []
+
+    def tell(what: What, by: Who, at_ms: int) -> None:
+        found.append(Event(service, what, by, at_ms))
+
+    before, life = known.life, now.life
+    is_news = (before.state, before.since_ms, before.by) != (life.state, life.since_ms, life.by)
+    if is_news and not (life.state in STARTS and _is_named_now(known, told)):
+        if life.again and life.state in STARTS and before.state is not State.DEAD:
+            tell(What.CRASHED, Who.UNKNOWN, told.ended_ms or life.since_ms)
+        if life.state in _TOLD_AS:
+            tell(_TOLD_AS[life.state], life.by, life.since_ms)
+        elif _differ(known.release, now.release):
+            tell(What.RELEASED, life.by, life.since_ms)
+        elif _differ(known.made, now.made):
+            tell(What.CONFIGURED, life.by, life.since_ms)
+        elif life.by is Who.UNKNOWN or (before.state, life.by) == (State.ENDED, Who.ORCHESTRATOR):
+            tell(What.STARTED, Who.UNKNOWN, life.since_ms)
+        elif (
+            told.alive or not told.run
+        ):  # Between two process instances there is no restart to report.
+            tell(What.RESTARTED, life.by, life.since_ms)
+    if known.replicas and now.replicas and known.replicas != now.replicas:
+        tell(What.SCALED, Who.SWARM if ours else Who.UNKNOWN, now_ms)
+    return found
+
+
+_TOLD_AS = {State.ENDED: What.ENDED, State.STOPPED: What.STOPPED, State.DEAD: What.CRASHED}
+
+
+# --- lifecycle combined with an observer's health checks ------------------------------------------
+
+
+class View(msgspec.Struct, frozen=True):
+    """One observer's view of a lifecycle, from orchestrator reports and its own health checks."""
+
+    life: Life
+    met_ms: int
+    """When the observer first saw this state."""
+    serving_ms: int = 0
+    """Since when this process instance has been seen serving, or 0 if it has not."""
+    longest_ms: int = 0
+    """The longest start that was observed from its beginning, or 0 if there was none."""
+    worked_ms: int = 0
+    """When manual work on the service was last in progress. Until then it may explain callers' failures."""
+    brief: int = 0
+    """Number of consecutive process instances that did not last.
+
+    It counts those that never served, and short-lived ones that were started by an unknown party or
+    after a crash.
+    """
+    usual_ms: int = 0
+    """How long a start usually takes, or 0 if none was observed."""
+    down_ms: int = 0
+    """When the unbroken series of stops and starts that led to this state began, or 0 if there is none."""
+    erring_ms: int = 0
+    """When this process first returned an error of its own, which shows that it has started. 0 until then."""
+
+    @property
+    def outage_from_ms(self) -> int:
+        """The time from which failing requests are an outage, although the service is stopped or starting."""
+        start_ms = max(START_OUTAGE_MS, self.usual_ms * 5 // 4)
+        allowed_ms = STOP_OUTAGE_MS if self.life.state is State.STOPPED else start_ms
+        # The steps of one deployment share one allowance.
+        in_all_ms = (self.down_ms or self.life.since_ms) + STOP_OUTAGE_MS + start_ms
+        from_ms = min(self.life.since_ms + allowed_ms, in_all_ms)
+        return min(from_ms, self.erring_ms + ERRORS_OUTAGE_MS) if self.erring_ms else from_ms
+
+    def is_overdue(self, now_ms: int) -> bool:
+        """Check whether the service has been stopped or starting for longer than requests may fail."""
+        is_away = self.life.state is State.STOPPED or self.is_in_grace(now_ms)
+        return is_away and now_ms >= self.outage_from_ms
+
+    def is_in_grace(self, now_ms: int) -> bool:
+        """Check whether the current process is too new to be restarted."""
+        is_new = self.life.by in _WORKERS and now_ms - self.life.since_ms < MIN_RESTART_GRACE_MS
+        is_unproven = self.life.state in STARTS and not self.serving_ms
+        return self.is_starting(now_ms) or (is_new and is_unproven)
+
+    @property
+    def may_take_ms(self) -> int:
+        """The time allowed for a start of this service."""
+        if self.life.may_take_ms:
+            return self.life.may_take_ms
+        if not self.longest_ms:
+            return UNKNOWN_START_MS
+        return max(LEAST_START_MS, SLOWER_TIMES * self.longest_ms)
+
+    @property
+    def judged_from_ms(self) -> int:
+        """When the start's allowance ends, unless a healthy response ends the start earlier."""
+        return self.life.since_ms + self.may_take_ms
+
+    def is_starting(self, now_ms: int) -> bool:
+        """Check whether the service is starting, not serving yet, and still within its start allowance."""
+        is_young = now_ms < self.judged_from_ms
+        return self.life.state in STARTS and not self.serving_ms and is_young
+
+    def is_coming(self, now_ms: int) -> bool:
+        """Check whether the service is starting for a reason other than a crash."""
+        return self.is_starting(now_ms) and not self.life.again
+
+    def is_worked_on(self, now_ms: int) -> bool:
+        """Check whether the service is down or starting because of a deliberate stop, restart or deployment.
+
+        A stopped service explains other services' failures only for a limited time. A service that
+        keeps exiting does not count as deliberate, even if it exits cleanly.
+        """
+        if self.life.state is State.STOPPED:
+            return now_ms - self.life.since_ms < UNKNOWN_START_MS
+        is_wanted = self.life.by is not Who.ORCHESTRATOR and self.brief <= MOST_BRIEF
+        return self.is_coming(now_ms) and is_wanted
+
+    def is_excused(self, now_ms: int) -> bool:
+        """Check whether it is expected that the service's process is not reported as up.
+
+        An orchestrator may report a process as up later than it starts to respond, so the whole
+        start allowance applies.
+        """
+        is_young = now_ms < self.judged_from_ms and not self.life.again
+        return self.life.state in WANTED_GONE or (self.life.state in STARTS and is_young)
+
+    def state(self, now_ms: int) -> State:
+        """Return the state at ``now_ms``. A start that is over counts as ``SERVING``."""
+        is_over = self.life.state in STARTS and not self.is_starting(now_ms)
+        return State.SERVING if is_over else self.life.state
+
+
+def heard(known: View | None, life: Life, at_ms: int, *, is_asked: bool) -> View:
+    """Return the view after another orchestrator report. ``is_asked`` means the service has a health check."""
+    if known is not None and _is_same(known.life, life):
+        view = msgspec.structs.replace(known, life=life)
+    elif known is not None:
+        view = View(life, at_ms, 0, known.longest_ms, known.worked_ms, _brief(known, life))
+        view = msgspec.structs.replace(view, usual_ms=known.usual_ms, down_ms=_down_ms(known, life))
+    else:
+        view = View(life, at_ms)
+    if not is_asked and life.up_ms and not view.serving_ms and at_ms - view.met_ms >= WATCHED_MS:
+        view = msgspec.structs.replace(view, serving_ms=at_ms)
+    if view.is_worked_on(at_ms):
+        view = msgspec.structs.replace(view, worked_ms=at_ms)
+    return view
+
+
+def answered(known: View, asked_ms: int, at_ms: int, *, is_timed: bool = True) -> View:
+    """Return the view after a healthy response to a request that was sent at ``asked_ms``.
+
+    ``is_timed`` means that the start was polled often enough to measure its duration.
+    """
+    life = known.life
+    if life.state not in STARTS or known.serving_ms or asked_ms < life.since_ms:
+        return known
+    is_watched = known.met_ms - life.since_ms <= WATCHED_MS
+    took_ms = min(at_ms - life.since_ms, UNKNOWN_START_MS) if is_watched and is_timed else 0
+    usual_ms = known.usual_ms
+    if took_ms and not known.erring_ms:
+        usual_ms = max(min(took_ms, usual_ms + MAX_FIRST_START_MS), usual_ms * 3 // 4)
+    return msgspec.structs.replace(
+        known, serving_ms=at_ms, longest_ms=max(known.longest_ms, took_ms), usual_ms=usual_ms
+    )
+
+
+def failed_request(known: View, asked_ms: int, at_ms: int) -> View:
+    """Return the view after the service itself returned an error for a request sent at ``asked_ms``."""
+    if known.life.state not in STARTS or known.serving_ms or asked_ms < known.life.since_ms:
+        return known
+    return msgspec.structs.replace(known, erring_ms=known.erring_ms or at_ms)
+
+
+def _down_ms(known: View, now: Life) -> int:
+    """Return when the manual work that ``now`` continues began, or 0 if ``now`` starts new work."""
+    was = known.life
+    is_step = was.by in _WORKERS and now.by in _WORKERS and not known.serving_ms
+    # An agent probes a healthy site rarely, so it may have no good answer from a start that ended long ago.
+    was_up = bool(was.up_ms) and now.since_ms - was.since_ms >= LEAST_START_MS
+    return (known.down_ms or was.since_ms) if is_step and not was_up else 0
+
+
+def _brief(known: View, now: Life) -> int:
+    """Return the number of consecutive process instances that did not last, after the transition to ``now``."""
+    was = known.life
+    ran_ms = now.since_ms - was.since_ms if was.state in STARTS else 0
+    if now.by in _WORKERS and not known.serving_ms and ran_ms >= LEAST_START_MS:
+        return known.brief + 1  # It had time to start but never served.
+    if now.state is State.STOPPED or ran_ms >= UNKNOWN_START_MS:
+        return 0
+    if now.state not in STARTS:
+        return known.brief
+    # A restart by a timer or a separate watchdog looks like a manual start.
+    if now.by is Who.UNKNOWN or (was.state is State.DEAD and now.by is Who.PERSON):
+        return known.brief + 1
+    return known.brief if was.state is State.STOPPED else 0
+
+
+_WORKERS = frozenset({Who.PERSON, Who.DEPLOYMENT})
+
+
+def _is_same(before: Life, now: Life) -> bool:
+    """Check whether two reports describe the same start or the same exit."""
+    alike = before.state is now.state or {before.state, now.state} <= STARTS
+    return alike and abs(now.since_ms - before.since_ms) <= SAME_RUN_MS

@@ -1,0 +1,1 @@
+"""Host names, local addresses, tokens and certificates."""

@@ -1,0 +1,57 @@
+"""The stream's root bearer token: 256 random bits in a file that only its owner can read."""
+
+import os
+import secrets
+import sys
+from pathlib import Path
+
+from engine.core.codec import Malformed
+from engine.core.io.files import PRIVATE, replace_file
+
+TOKEN_BYTES = 32
+
+
+def load_or_create_token(path: Path) -> str:
+    """Return the token in the file ``path``, creating the file if it does not exist.
+
+    Raises:
+        Malformed: The file is readable by other users or contains no token.
+    """
+    if path.exists():
+        return read_token(path)
+    token = secrets.token_urlsafe(TOKEN_BYTES)
+    scratch = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
+    replace_file(scratch, token + "\n", mode=PRIVATE)
+    try:
+        # Linking is atomic, so if several processes race, one wins and the others read its token.
+        os.link(scratch, path)
+    except FileExistsError:
+        return read_token(path)
+    finally:
+        scratch.unlink()
+    return token
+
+
+def read_token(path: Path, *, is_ours: bool = True) -> str:
+    """Read the token in an existing file. Unless ``is_ours``, the token has no minimum length.
+
+    Raises:
+        Malformed: The file is missing, is readable by other users or contains no token.
+    """
+    why_not = "no token; write it there, and nothing else"
+    if is_ours:
+        why_not = f"no token of {TOKEN_BYTES} characters or more; remove the file and start the engine anew"
+    try:
+        mode = path.stat().st_mode & 0o777
+        token = path.read_text(encoding="ascii").strip()
+    except OSError as error:
+        raise Malformed(f"{path}: cannot read the token: {error.strerror}") from None
+    except UnicodeDecodeError:
+        raise Malformed(f"{path}: {why_not}") from None
+    # Windows reports every file as readable by others. There, the user's directory restricts
+    # access.
+    if mode & 0o077 and sys.platform != "win32":
+        raise Malformed(f"{path}: others can read this token; run: chmod 600 {path}")
+    if len(token) < (TOKEN_BYTES if is_ours else 1) or not token.isprintable() or " " in token:
+        raise Malformed(f"{path}: {why_not}")
+    return token

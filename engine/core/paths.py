@@ -1,0 +1,398 @@
+"""The layout of an instance's data directory. All file names are defined here.
+
+Other users can traverse the data directory but not list it. Secrets are in subdirectories with mode
+0700. Unix sockets have short names, because a socket path is limited to 108 bytes.
+
+If the processes run on separate machines, they share the data directory. Each then also has a
+private directory, which holds what would otherwise be in the 0700 subdirectories.
+"""
+
+import os
+from collections.abc import Generator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from engine.core.io.files import whole_folder
+from engine.core.types import AgentId, AuthorId, ServiceName
+
+TRACE = "trace.sqlite"
+"""Name of the consensus trace file, which is stored next to a ledger."""
+SIGHTINGS = "sightings.sqlite"
+TAPE = "tape.sqlite"
+DOOR = "otlp.json"
+"""Name of the file with the ingest endpoint to which the demo fleet sends its spans."""
+
+
+@dataclass(frozen=True)
+class RunPaths:
+    """The paths of an instance's files, below the data directory ``root``."""
+
+    root: Path
+    apart: Path | None = None
+    """This process's private directory, if it shares ``root`` with other machines."""
+
+    def make(self) -> "RunPaths":
+        """Create the directories that do not exist yet."""
+        self.root.mkdir(parents=True, exist_ok=True)
+        if self.apart is not None:
+            return self._make_shared()
+        self.root.chmod(0o711)
+        for folder in (self.secrets, self.bus, self.engine, self.actuator, self.agents):
+            folder.mkdir(mode=0o700, exist_ok=True)
+        for folder in (self.public_keys, self.fleet, self.fleet_logs):
+            folder.mkdir(mode=0o711, exist_ok=True)
+        return self
+
+    def _make_shared(self) -> "RunPaths":
+        """Create the engine's directories, and the public key directory that every process's user writes to."""
+        self.make_private(self.secrets, self.engine)
+        if not self.public_keys.exists():
+            with whole_folder(self.public_keys) as scratch:
+                # Sticky bit: every user may add a file, but none may replace another's.
+                scratch.chmod(0o1777)
+        return self
+
+    def make_private(self, *folders: Path) -> None:
+        """Create directories that only this process's user can access."""
+        for folder in folders:
+            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+
+    @property
+    def private(self) -> Path:
+        """The parent of the directories that hold secrets."""
+        return self.apart or self.root
+
+    # --- public -------------------------------------------------------------------------------
+
+    @property
+    def genesis(self) -> Path:
+        """The genesis file. Public."""
+        return self.root / "genesis.json"
+
+    @property
+    def charters(self) -> Path:
+        """The public file with all later epoch configurations and their proofs. Absent in epoch 0."""
+        return self.root / "charters.json"
+
+    @property
+    def manifest(self) -> Path:
+        """The copy of the fleet manifest that the genesis pins."""
+        return self.root / "fleet.toml"
+
+    @property
+    def policy(self) -> Path:
+        """The initial policy, which the genesis pins. Later changes are in the epoch configuration."""
+        return self.root / "policy.toml"
+
+    @property
+    def settings(self) -> Path:
+        """The copy of this instance's settings. The demo has none."""
+        return self.root / "settings.toml"
+
+    @property
+    def settings_place(self) -> Path:
+        """A one-line file with the path of the user's original settings file."""
+        return self.root / "settings.path"
+
+    @property
+    def other_names(self) -> Path:
+        """The service names in telemetry that the user chose to ignore, one per line."""
+        return self.root / "other-names.txt"
+
+    @property
+    def runbooks(self) -> Path:
+        """A file with the path of the user's runbook directory and, on a second line, the embedding model."""
+        return self.root / "runbooks.path"
+
+    @property
+    def tell(self) -> Path:
+        """The demo's optional notification settings. Other instances have them in the settings file."""
+        return self.root / "tell.toml"
+
+    @property
+    def models(self) -> Path:
+        """The demo's optional LLM settings. Other instances have them in the settings file."""
+        return self.root / "models.toml"
+
+    @property
+    def public_keys(self) -> Path:
+        """The directory of public keys. Each author's process writes its own."""
+        return self.root / "keys"
+
+    def public_key(self, author: AuthorId) -> Path:
+        """Return the path of one author's public key, which is stored in hexadecimal."""
+        return self.public_keys / f"{author}.pub"
+
+    # --- secrets: one 0600 file each, in a 0700 directory -----------------------------------------
+
+    @property
+    def secrets(self) -> Path:
+        """The directory for keys and tokens that do not belong to a single process."""
+        return self.private / "secrets"
+
+    @property
+    def operator_key(self) -> Path:
+        """The private key of the operator who started this instance."""
+        return self.secrets / "operator.key"
+
+    @property
+    def probe_key(self) -> Path:
+        """Private key of the SLO probe."""
+        return self.secrets / "probe.key"
+
+    @property
+    def repair_token(self) -> Path:
+        """The token with which the actuator authenticates to the demo's orchestrator."""
+        return self.actuator / "repair.token"
+
+    @property
+    def chaos_token(self) -> Path:
+        """The token with which a drill authenticates to the demo's orchestrator. The actuator cannot read it."""
+        return self.secrets / "drill.token"
+
+    @property
+    def door_token(self) -> Path:
+        """The bearer token for sending telemetry."""
+        return self.secrets / "door.token"
+
+    @property
+    def drill_note(self) -> Path:
+        """A marker file that exists while a drill runs. It never reveals which fault is injected."""
+        return self.secrets / "drill.json"
+
+    @property
+    def fleet_door(self) -> Path:
+        """The file that gives the demo fleet the engine's ingest endpoint (JSON: url, token)."""
+        return self.fleet / DOOR
+
+    @property
+    def stream_token(self) -> Path:
+        """The bearer token for UI clients."""
+        return self.secrets / "stream.token"
+
+    @property
+    def issued_tokens(self) -> Path:
+        """The directory of issued access tokens and their permissions."""
+        return self.secrets / "tokens"
+
+    @property
+    def revoked_tokens(self) -> Path:
+        """The record of revoked access tokens."""
+        return self.secrets / "revoked"
+
+    # --- sockets --------------------------------------------------------------------------------
+
+    @property
+    def repair_socket(self) -> Path:
+        """The demo orchestrator's socket for remediation actions."""
+        return self.root / "repair.sock"
+
+    @property
+    def chaos_socket(self) -> Path:
+        """The demo orchestrator's socket for drills."""
+        return self.root / "drill.sock"
+
+    @property
+    def freeze_socket(self) -> Path:
+        """The actuator's socket for freeze commands, which need no quorum."""
+        return self.private / "freeze.sock"
+
+    @property
+    def status_socket(self) -> Path:
+        """The actuator's read-only socket for the status of the services on its machine."""
+        return self.root / "status.sock"
+
+    @property
+    def log_socket(self) -> Path:
+        """The actuator's socket for the container logs that only it may read."""
+        return self.root / "logs.sock"
+
+    def relay_socket(self, place: int) -> Path:
+        """Return the socket on which the agent with index ``place`` receives relayed telemetry."""
+        return self.root / f"relay-{place}.sock"
+
+    @property
+    def teller_socket(self) -> Path:
+        """The socket over which the engine sends the current state to the notifier."""
+        return self.private / "teller.sock"
+
+    @property
+    def scribe_socket(self) -> Path:
+        """The LLM worker's request socket."""
+        return self.private / "scribe.sock"
+
+    @property
+    def swarm_socket(self) -> Path:
+        """The engine's socket for operator requests about the swarm itself."""
+        return self.private / "swarm.sock"
+
+    # --- the bus --------------------------------------------------------------------------------
+
+    @property
+    def bus(self) -> Path:
+        """The NATS server's directory: configuration, log and one 0600 credential per user."""
+        return self.private / "bus"
+
+    @property
+    def bus_key(self) -> Path:
+        """The private key with which this process authenticates to an external bus."""
+        return self.private / "bus.key"
+
+    def bus_member(self, user: str) -> Path:
+        """Return the path of ``user``'s public bus key, which the servers of an external bus read."""
+        return self.public_keys / f"{user}.bus"
+
+    def bus_credential(self, user: str) -> Path:
+        """Return the path of ``user``'s bus credential (JSON: url, user, password)."""
+        return self.bus / f"{user}.json"
+
+    # --- processes ------------------------------------------------------------------------------
+
+    @property
+    def agents(self) -> Path:
+        """The parent of all agents' directories."""
+        return self.private / "agents"
+
+    def agent(self, agent: AgentId) -> Path:
+        """Return one agent's directory, which holds its key, ledger and log."""
+        return self.agents / agent
+
+    def successor(self, agent: AgentId, generation: int) -> Path:
+        """Return the directory of the given ``generation`` of an agent. The original agent is generation 0."""
+        return self.agents / f"{agent}.{generation}" if generation else self.agent(agent)
+
+    def claim(self, agent: AgentId, generation: int) -> Path:
+        """Return the path of the public claim that a successor writes before its key is activated."""
+        return self.public_keys / f"{agent}.{generation}.claim"
+
+    @property
+    def actuator(self) -> Path:
+        """The actuator's directory: key, journal, token and log."""
+        return self.private / "actuator"
+
+    @property
+    def teller(self) -> Path:
+        """The notifier's directory: key, journal, configuration and log."""
+        return self.private / "teller"
+
+    @property
+    def teller_orders(self) -> Path:
+        """The notifier's configuration, which the engine derives from the settings and the policy."""
+        return self.teller / "orders.json"
+
+    @property
+    def teller_journal(self) -> Path:
+        """The notifier's journal of sent and pending notifications for each channel."""
+        return self.teller / "journal.sqlite"
+
+    @property
+    def links_key(self) -> Path:
+        """The key that signs the links in notifications. Deleting it invalidates all links."""
+        return self.teller / "links.key"
+
+    @property
+    def scribe(self) -> Path:
+        """The LLM worker's directory: configuration and log."""
+        return self.private / "scribe"
+
+    @property
+    def scribe_orders(self) -> Path:
+        """The LLM worker's configuration, which the engine copies from ``[models]`` in the settings."""
+        return self.scribe / "orders.json"
+
+    @property
+    def hands(self) -> Path:
+        """The actuator's database of local services: process instances, releases and started actions."""
+        return self.actuator / "hands.sqlite"
+
+    @property
+    def engine(self) -> Path:
+        """The engine's directory: its copy of the ledger, the trace and its log."""
+        return self.private / "engine"
+
+    @property
+    def engine_ledger(self) -> Path:
+        """The engine's verified copy of the ledger."""
+        return self.engine / "ledger.sqlite"
+
+    @property
+    def trace(self) -> Path:
+        """The trace of all consensus messages as their receivers saw them. Unverified and size-limited."""
+        return self.engine / TRACE
+
+    @property
+    def sightings(self) -> Path:
+        """The engine's per-second state history of fleet and swarm. Unverified and size-limited."""
+        return self.engine / SIGHTINGS
+
+    @property
+    def tape(self) -> Path:
+        """The buffer with the last hours of telemetry, the source of recordings. Unverified and size-limited."""
+        return self.engine / TAPE
+
+    @property
+    def evidence(self) -> Path:
+        """The directory of evidence against agents, one file each, for ``main.py verify``."""
+        return self.engine / "evidence"
+
+    @property
+    def processes(self) -> Path:
+        """The list of processes that the engine supervises, as JSON for drills and operators."""
+        return self.engine / "processes.json"
+
+    @property
+    def stream_address(self) -> Path:
+        """A one-line file with the address for UI clients: ``ws://127.0.0.1:PORT``."""
+        return self.engine / "stream.url"
+
+    @property
+    def stream_listen(self) -> Path:
+        """A file with the ``HOST:PORT`` that an operator configured for remote clients."""
+        return self.engine / "listen"
+
+    @property
+    def awaited(self) -> Path:
+        """The directory of the nodes that are expected to join, with the details that they reported."""
+        return self.engine / "awaited"
+
+    @property
+    def stream_outside(self) -> Path:
+        """The current address for remote clients and the engine's identity (JSON: url, fingerprint, why)."""
+        return self.engine / "outside.json"
+
+    # --- the fleet ------------------------------------------------------------------------------
+
+    @property
+    def fleet(self) -> Path:
+        """The demo fleet's working directory."""
+        return self.root / "fleet"
+
+    @property
+    def fleet_logs(self) -> Path:
+        """The directory of the services' logs, which agents read."""
+        return self.fleet / "logs"
+
+    def fleet_log(self, service: ServiceName) -> Path:
+        """Return the path of one service's log, which has one JSON object per line."""
+        return self.fleet_logs / f"{service}.log"
+
+    @property
+    def endpoints(self) -> Path:
+        """The file with the running fleet's monitoring endpoints."""
+        return self.fleet / "endpoints.json"
+
+    @property
+    def probe_log(self) -> Path:
+        """The SLO probe's results, as one JSON line per second."""
+        return self.fleet / "probe.log"
+
+
+@contextmanager
+def socket_name(path: Path) -> Generator[str]:
+    """Yield an alias for the socket ``path`` that fits the 108-byte limit (unix(7)) at any directory depth."""
+    folder = os.open(path.parent, os.O_PATH | os.O_DIRECTORY)
+    try:
+        yield f"/proc/self/fd/{folder}/{path.name}"
+    finally:
+        os.close(folder)

@@ -1,0 +1,60 @@
+"""Configuration files and secrets that only one child process of the engine receives."""
+
+import os
+from collections.abc import Generator, Iterable
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from engine.core.codec import Malformed
+from engine.core.io.files import PRIVATE, replace_file
+
+Orders = TypeVar("Orders", bound=msgspec.Struct)
+
+
+def leave_orders(path: Path, orders: msgspec.Struct) -> None:
+    """Write a child's configuration, which takes effect at its next start."""
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    replace_file(path, msgspec.json.encode(orders), mode=PRIVATE)
+
+
+def orders_in(path: Path, kind: type[Orders]) -> Orders:
+    """Read a child's configuration.
+
+    Raises:
+        Malformed: The file is missing or invalid.
+    """
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=kind)
+    except OSError as error:
+        raise Malformed(f"{path}: {error.strerror}; the engine writes it: start that") from None
+    except msgspec.DecodeError as error:
+        raise Malformed(f"{path}: {error}; start the engine anew") from None
+
+
+def secret_in(path: Path, called: str, *, may_be_missing: bool = False) -> str:
+    """Read the secret in ``path``. Error messages refer to it as ``called``.
+
+    Raises:
+        Malformed: The file is readable by other users, or cannot be read.
+    """
+    try:
+        if path.stat().st_mode & 0o077:
+            raise Malformed(f"{path}: others can read this {called}; run: chmod 600 {path}")
+        return path.read_text(encoding="utf-8").strip()
+    except (OSError, UnicodeDecodeError) as error:
+        if may_be_missing and isinstance(error, FileNotFoundError):
+            return ""
+        raise Malformed(f"{path}: cannot read the {called}: {type(error).__name__}") from None
+
+
+@contextmanager
+def withheld(variables: Iterable[str]) -> Generator[dict[str, str]]:
+    """Temporarily remove ``variables`` from the environment that children inherit, and yield their values."""
+    kept = {name: os.environ.pop(name) for name in variables if name in os.environ}
+    try:
+        yield kept
+    finally:
+        os.environ.update(kept)

@@ -1,0 +1,110 @@
+"""Waiting for free disk space, so that a process neither crashes nor acts on data it cannot persist."""
+
+import asyncio
+import errno
+import os
+import sqlite3
+from collections.abc import Callable
+from pathlib import Path
+
+import structlog
+
+from engine.core.io.files import FULL_BYTES
+
+LOOK_EVERY_S = 1.0
+FULL = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
+"""The errors of a write that has no space: disk full, quota exceeded or file too large."""
+
+log = structlog.get_logger()
+
+
+def free_bytes(folder: Path) -> int:
+    """Return the bytes that this user can still write on the file system of ``folder``."""
+    found = os.statvfs(folder)
+    return found.f_bavail * found.f_frsize
+
+
+def _is_full(error: OSError | sqlite3.Error) -> bool:
+    if isinstance(error, OSError):
+        return error.errno in FULL
+    return getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_FULL
+
+
+class RetriedWrites:
+    """Whole-file writes that must not fail their caller, and are retried until they succeed."""
+
+    def __init__(self) -> None:
+        self._failed: dict[str, Callable[[], None]] = {}
+
+    def write(self, name: str, writing: Callable[[], None]) -> None:
+        """Call ``writing`` now, and again later if it fails. It replaces a failed write of the same ``name``."""
+        try:
+            writing()
+        except OSError as error:
+            if name not in self._failed:
+                log.warning("file_not_written", file=name, why=str(error))
+            self._failed[name] = writing
+        else:
+            self._failed.pop(name, None)
+
+    async def run(self) -> None:
+        """Repeat the failed writes until cancelled."""
+        while True:
+            await asyncio.sleep(LOOK_EVERY_S)
+            for name, writing in list(self._failed.items()):
+                self.write(name, writing)
+
+
+class Room:
+    """Delays writes to one directory while its disk is full."""
+
+    def __init__(self, folder: Path, free: Callable[[Path], int] = free_bytes) -> None:
+        self._folder = folder
+        self._free = free
+        self.is_there = True
+        """Whether the disk has space. False while a write is waiting for it."""
+
+    async def appears(self) -> None:
+        """Wait until the disk has enough free space."""
+        if self._free(self._folder) >= FULL_BYTES:
+            return
+        self._say("too little is free")
+        # Poll, because other processes free the space and there is no event to wait for.
+        while self._free(self._folder) < FULL_BYTES:  # noqa: ASYNC110
+            await asyncio.sleep(LOOK_EVERY_S)
+        self._found()
+
+    async def write(self, writing: Callable[[], None]) -> None:
+        """Wait for free space, then call ``writing``, which must leave nothing behind if it fails.
+
+        Raises:
+            OSError, sqlite3.Error: The write failed for a reason other than a full disk.
+        """
+        await self.appears()
+        await self.finish(writing)
+
+    async def finish(self, writing: Callable[[], None]) -> None:
+        """Call ``writing`` at once, which may use the reserved space, and retry while the disk is full."""
+        while True:
+            try:
+                writing()
+            except (OSError, sqlite3.Error) as error:
+                if not _is_full(error):
+                    raise
+                self._say(str(error))
+            else:
+                self._found()
+                return
+            await asyncio.sleep(LOOK_EVERY_S)
+            await self.appears()
+
+    def _say(self, why: str) -> None:
+        if self.is_there:
+            self.is_there = False
+            remedy = "make room there; it goes on by itself (main.py doctor says what is largest)"
+            log.critical("disk_full", folder=str(self._folder), why=why, remedy=remedy)
+
+    def _found(self) -> None:
+        if not self.is_there:
+            self.is_there = True
+            log.warning("disk_has_room", folder=str(self._folder))

@@ -1,0 +1,240 @@
+"""A fork server that starts Python processes with their imports already done.
+
+Imports are most of an agent's startup cost, and several agents restarting at once would take CPU
+from the incident that they are needed for. The fork server imports the code once, and our own
+Python commands are forked from it.
+
+The fork server in ``multiprocessing`` is kept alive by its children, so a killed engine would leave
+its swarm running. This one exits with its owner, and its children exit with it.
+"""
+
+import asyncio
+import contextlib
+import gc
+import importlib
+import os
+import runpy
+import selectors
+import signal
+import socket
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+from setproctitle import setproctitle
+
+from engine.core.process.parent_watch import dying_with
+
+CODE = Path(__file__).resolve().parents[3]
+"""The directory from which ``python -m engine…`` finds the code, whether installed or checked out."""
+PASSED = 3
+"""The number of the extra file descriptor that a child can receive besides its standard streams."""
+MAX_REQUEST_BYTES = 32 << 10
+_NUMBER = 8
+"""Size of each integer that the server reports for a child: first its PID, then its exit code."""
+
+
+def python(module: str, *arguments: str) -> tuple[str, ...]:
+    """Return the command line that runs one of our own modules."""
+    return (sys.executable, "-m", module, *arguments)
+
+
+class Forked:
+    """A child of a fork server, with the same interface as an ``asyncio.subprocess`` process."""
+
+    def __init__(self, told: int, stdin: int) -> None:
+        """Read the child's PID and exit code from the pipe ``told``. ``stdin`` writes to its standard input."""
+        loop = asyncio.get_running_loop()
+        self.pid = 0
+        self.stdin = os.fdopen(stdin, "wb", buffering=0)
+        self.begun: asyncio.Future[None] = loop.create_future()
+        self._ended: asyncio.Future[int] = loop.create_future()
+        loop.add_reader(told, self._hear, told)
+
+    def _hear(self, told: int) -> None:
+        number = os.read(told, _NUMBER)
+        if number and not self.pid:
+            self.pid = int.from_bytes(number, sys.byteorder)
+            self.begun.set_result(None)
+            return
+        asyncio.get_running_loop().remove_reader(told)
+        os.close(told)
+        self.stdin.close()
+        if not self.pid:
+            self.begun.set_exception(ChildProcessError("the fork server has ended"))
+        # End of file means that the server has exited and the kernel has killed its children.
+        code = int.from_bytes(number, sys.byteorder, signed=True) if number else -signal.SIGKILL
+        self._ended.set_result(code)
+
+    @property
+    def returncode(self) -> int | None:
+        """The exit code, or the negated signal number if it was killed. None while the process runs."""
+        return self._ended.result() if self._ended.done() else None
+
+    async def wait(self) -> int:
+        """Wait until the process has exited, and return its ``returncode``."""
+        return await asyncio.shield(self._ended)
+
+    def send_signal(self, number: int) -> None:
+        """Send a signal to the process. Do nothing if it has exited."""
+        if self.returncode is None:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.pid, number)
+
+    def kill(self) -> None:
+        """Kill the process with SIGKILL."""
+        self.send_signal(signal.SIGKILL)
+
+
+class ForkServer:
+    """The owner's handle on one fork server."""
+
+    def __init__(self, *modules: str) -> None:
+        """Prepare a server that imports ``modules``. It is launched on the first call to ``start``."""
+        self._modules = modules
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def _begin(self) -> None:
+        self._control, its = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        with its:
+            self._process = subprocess.Popen(
+                [sys.executable, "-m", "engine.core.process.fork_server", *self._modules],
+                cwd=CODE,
+                # Only a single-threaded process can be forked safely, and numpy would start
+                # threads.
+                env={**os.environ, "OPENBLAS_NUM_THREADS": "1"},
+                stdin=its.fileno(),
+                preexec_fn=dying_with(os.getpid()),
+                start_new_session=True,
+            )
+
+    async def start(self, argv: Sequence[str], output: int, passed: int | None = None) -> Forked:
+        """Fork a child that runs the Python command ``argv``, which is a script or ``-m`` and a module.
+
+        Call this in the main thread, because the kernel ties the server's life to the calling thread.
+
+        Args:
+            argv: The command, starting with this interpreter.
+            output: The descriptor for the child's stdout and stderr.
+            passed: An extra descriptor, which the child receives as ``PASSED``.
+
+        Raises:
+            OSError: The server has exited. The next call starts a new one.
+        """
+        if self._process is None or self._process.poll() is not None:
+            self.close()
+            self._begin()
+        told, tells = os.pipe()
+        stdin, ours = os.pipe()
+        try:
+            request = msgspec.msgpack.encode((str(Path.cwd()), argv[1:]))
+            given = (tells, stdin, output) if passed is None else (tells, stdin, output, passed)
+            socket.send_fds(self._control, [request], given)
+            child = Forked(told, ours)
+        except OSError:
+            os.close(told)
+            os.close(ours)
+            raise
+        finally:
+            os.close(tells)
+            os.close(stdin)
+        try:
+            await asyncio.shield(child.begun)
+        except asyncio.CancelledError:
+
+            def end(begun: asyncio.Future[None]) -> None:
+                if begun.exception() is None:
+                    child.kill()
+
+            child.begun.add_done_callback(end)
+            raise
+        return child
+
+    def close(self) -> None:
+        """Kill the server and all its remaining children."""
+        if self._process is not None:
+            self._control.close()
+            self._process.kill()
+            self._process.wait()
+
+
+def main() -> None:
+    """Import the modules given as arguments, then fork a child for each request on standard input."""
+    for module in sys.argv[1:]:
+        importlib.import_module(module)
+    # Existing objects stay shared with all children as long as the garbage collector does not touch
+    # them.
+    gc.collect()
+    gc.freeze()
+    folder, arguments = _serve(socket.socket(fileno=sys.stdin.fileno()))
+    os.chdir(folder)
+    setproctitle(" ".join([sys.executable, *arguments]))
+    if arguments[0] == "-m":
+        sys.argv = arguments[1:]
+        runpy.run_module(arguments[1], run_name="__main__", alter_sys=True)
+    else:
+        sys.argv = arguments
+        runpy.run_path(arguments[0], run_name="__main__")
+
+
+def _serve(owner: socket.socket) -> tuple[str, list[str]]:
+    """Fork on request until the owner exits. In each child, return its working directory and arguments."""
+    me = os.getpid()
+    selector = selectors.DefaultSelector()
+    selector.register(owner, selectors.EVENT_READ)
+    children: dict[int, tuple[int, int]] = {}
+    """By pidfd: the child's PID and its status pipe."""
+    while True:
+        for key, _ in selector.select():
+            if key.fd in children:
+                selector.unregister(key.fd)
+                os.close(key.fd)
+                pid, tells = children.pop(key.fd)
+                _tell(tells, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+                os.close(tells)
+                continue
+            request, descriptors, _, _ = socket.recv_fds(owner, MAX_REQUEST_BYTES, 4)
+            if not request:
+                sys.exit()
+            tells, *given = descriptors
+            pid = os.fork()
+            if pid == 0:
+                dying_with(me)()
+                selector.close()
+                for pidfd, (_, other) in children.items():
+                    os.close(pidfd)
+                    os.close(other)
+                os.close(tells)
+                owner.detach()
+                _take(*given)
+                os.setsid()
+                return msgspec.msgpack.decode(request, type=tuple[str, list[str]])
+            for descriptor in given:
+                os.close(descriptor)
+            _tell(tells, pid)
+            pidfd = os.pidfd_open(pid)
+            children[pidfd] = pid, tells
+            selector.register(pidfd, selectors.EVENT_READ)
+
+
+def _take(stdin: int, output: int, passed: int | None = None) -> None:
+    """Move the descriptors that a child received to the numbers at which it expects them."""
+    os.dup2(stdin, 0)
+    os.dup2(output, 1)
+    os.dup2(output, 2)
+    os.close(stdin)
+    os.close(output)
+    if passed is not None and passed != PASSED:
+        os.dup2(passed, PASSED)
+        os.close(passed)
+
+
+def _tell(tells: int, number: int) -> None:
+    with contextlib.suppress(BrokenPipeError):
+        os.write(tells, number.to_bytes(_NUMBER, sys.byteorder, signed=True))
+
+
+if __name__ == "__main__":
+    main()

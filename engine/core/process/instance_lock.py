@@ -1,0 +1,83 @@
+"""An exclusive lock on a directory, so that only one process uses it. A second process waits.
+
+Two processes with the same key could vote twice, act twice or both write one ledger. A service
+manager may start a replacement before the old process has fully exited.
+"""
+
+import asyncio
+import fcntl
+import os
+from pathlib import Path
+
+import structlog
+
+from engine.core.codec import Malformed
+from engine.core.process.logging_setup import log_to_stderr
+
+LOOK_EVERY_S = 0.1
+
+log = structlog.get_logger()
+
+__all__ = ["holder_of", "is_taken", "move_in", "stay_alone", "take"]
+
+
+def is_taken(folder: Path) -> bool:
+    """Check whether a process holds the lock on ``folder``, without acquiring it."""
+    try:
+        descriptor = os.open(folder / "lock", os.O_RDONLY)
+    except OSError:
+        return False
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    finally:
+        os.close(descriptor)
+    return False
+
+
+def holder_of(folder: Path) -> int:
+    """Return the PID that holds the lock on ``folder``, or 0 if ``/proc/locks`` does not show one (proc(5))."""
+    try:
+        number = (folder / "lock").stat().st_ino
+        rows = Path("/proc/locks").read_text().splitlines()
+    except OSError:
+        return 0
+    found = (row.split() for row in rows if f":{number} " in row and " FLOCK " in row)
+    return next((int(row[4]) for row in found if row[1] != "->"), 0)
+
+
+def take(folder: Path) -> bool:
+    """Lock ``folder`` for the life of this process. Return False if another process holds the lock."""
+    descriptor = os.open(folder / "lock", os.O_RDWR | os.O_CREAT, 0o600)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        os.close(descriptor)
+        return False
+    return True
+
+
+async def stay_alone(folder: Path, who: str, within_s: float = 0.0) -> None:
+    """Lock ``folder`` for the life of this process, waiting for the current holder to exit.
+
+    Raises:
+        Malformed: Another process still held the lock after ``within_s``.
+    """
+    deadline = asyncio.get_running_loop().time() + within_s
+    told = False
+    while not take(folder):
+        if asyncio.get_running_loop().time() >= deadline:
+            raise Malformed(f"{folder}/lock: another {who} is alive; end it first")
+        if not told:
+            log.warning("waits_for_predecessor", folder=str(folder), at_most_s=within_s)
+            told = True
+        # Poll, because another process holds the lock and there is no event to wait for.
+        await asyncio.sleep(LOOK_EVERY_S)
+
+
+async def move_in(folder: Path, who: str, within_s: float = 0.0) -> None:
+    """Set up logging for the process ``who``, then create ``folder`` and lock it with ``stay_alone``."""
+    log_to_stderr(who)
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    await stay_alone(folder, who, within_s)

@@ -1,0 +1,49 @@
+"""Identification of the running release, and restart into the release that is now on disk."""
+
+import hashlib
+import os
+import signal
+import sys
+from functools import cache
+from pathlib import Path
+from typing import NoReturn
+
+from engine import VERSION
+
+_ROOT = Path(__file__).resolve().parents[3]
+_asked: list[bool] = []
+
+
+def release_on_disk() -> str:
+    """Return a digest of the engine's installed source code, which differs for each release."""
+    digest = hashlib.sha256()
+    for path in sorted((_ROOT / "engine").rglob("*.py")):
+        digest.update(f"{path.relative_to(_ROOT)}\n".encode() + path.read_bytes())
+    return digest.hexdigest()[:12]
+
+
+@cache
+def release_running() -> str:
+    """Return the source digest from the first call, which is made when the process starts."""
+    return release_on_disk()
+
+
+def version_running() -> str:
+    """Return the package version with the digest of the running source, as in ``0.1.0+3f2a9c01b7de``."""
+    return f"{VERSION}+{release_running()}"
+
+
+def ask_to_start_anew() -> None:
+    """Send SIGTERM to this process, and mark it so that ``start_anew_if_asked`` restarts it after shutdown."""
+    _asked.append(True)
+    os.kill(os.getpid(), signal.SIGTERM)
+
+
+def start_anew_if_asked() -> None:
+    """If a restart was requested, exec the release on disk with the same PID, arguments and parent."""
+    if _asked:
+        _start_anew()
+
+
+def _start_anew() -> NoReturn:
+    os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606 -- what runs already

@@ -1,0 +1,78 @@
+"""Server and client helpers for the Unix sockets between an instance's processes."""
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Coroutine
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from engine.core.io.files import PRIVATE, open_to_group
+from engine.core.paths import socket_name
+
+LINE_BYTES = 1 << 16
+"""Maximum line length, the same as asyncio's default."""
+LEAVE_S = 5.0
+"""Time that connection handlers get to clean up at shutdown. Some must stop a subprocess."""
+
+Attend = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Coroutine[None, None, None]]
+
+
+@asynccontextmanager
+async def serve_socket(
+    path: Path, attend: Attend, limit: int = LINE_BYTES, *, shared: bool = False
+) -> AsyncGenerator[None]:
+    """Serve the Unix socket ``path`` with ``attend`` within this context, and disconnect clients on exit.
+
+    Only the socket's owner can connect. ``shared`` also admits the group that shares its directory.
+    """
+    callers: set[asyncio.Task[None]] = set()
+
+    def admit(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        # Create the task ourselves, because asyncio logs an error if one of its own is cancelled.
+        task = asyncio.create_task(attend(reader, writer))
+        callers.add(task)
+        task.add_done_callback(callers.discard)
+        task.add_done_callback(lambda _: writer.close())
+
+    path.unlink(missing_ok=True)
+    with socket_name(path) as name:
+        server = await asyncio.start_unix_server(admit, name, limit=limit)
+    if shared:
+        open_to_group(path)
+    else:
+        path.chmod(PRIVATE)
+    try:
+        yield
+    finally:
+        server.close()
+        path.unlink(missing_ok=True)
+        for task in callers:
+            task.cancel()
+        if callers:
+            await asyncio.wait(callers, timeout=LEAVE_S)
+
+
+async def call_socket(
+    path: Path, limit: int = LINE_BYTES
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Connect to the Unix socket ``path``.
+
+    Raises:
+        OSError: No server is listening.
+    """
+    with socket_name(path) as name:
+        return await asyncio.open_unix_connection(name, limit=limit)
+
+
+async def while_he_stays(
+    work: Coroutine[None, None, object], leaving: Coroutine[None, None, object]
+) -> None:
+    """Run ``work`` until it finishes or ``leaving`` reports a disconnect. Re-raise any error from ``work``."""
+    tasks = asyncio.create_task(work), asyncio.create_task(leaving)
+    try:
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        came, _ = await asyncio.gather(*tasks, return_exceptions=True)
+    if isinstance(came, Exception):
+        raise came

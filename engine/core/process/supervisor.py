@@ -1,0 +1,200 @@
+"""Supervision of the swarm's processes: restart with backoff, and shutdown without orphans.
+
+The backoff is a pure function (``next_delay_ms``), and a thin asyncio layer applies it.
+``engine.core.process.parent_watch`` describes how a child is tied to its parent.
+"""
+
+import asyncio
+import os
+import signal
+import sys
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import msgspec
+import structlog
+
+from engine.core.clock import Clock
+from engine.core.io.files import replace_file
+from engine.core.process.fork_server import Forked, ForkServer
+from engine.core.process.parent_watch import dying_with
+
+FIRST_DELAY_MS = 100
+MAX_DELAY_MS = 10_000
+STABLE_MS = 20_000
+"""The backoff is reset after a child has run this long."""
+STOP_GRACE_S = 3.0
+"""Time between the request to stop and SIGKILL."""
+
+log = structlog.get_logger()
+
+
+class ProcessState(msgspec.Struct, frozen=True):
+    """The status of one supervised process, for the UI and for drills."""
+
+    name: str
+    pid: int
+    """The PID, or 0 while the process is down."""
+    restarts: int
+    started_ms: int = 0
+    """When the process last started, in Unix milliseconds."""
+
+
+def next_delay_ms(failures: int) -> int:
+    """Return the delay before the next start, after ``failures`` consecutive early exits."""
+    return 0 if failures == 0 else min(MAX_DELAY_MS, FIRST_DELAY_MS << min(failures - 1, 10))
+
+
+@dataclass
+class Child:
+    """A process to keep running."""
+
+    name: str
+    argv: list[str]
+    log_file: Path
+    environment: Mapping[str, str] | None = None
+    process: asyncio.subprocess.Process | Forked | None = None
+    restarts: int = 0
+    failures: int = 0
+    started_ns: int = 0
+    started_ms: int = 0
+    """The start time in Unix milliseconds, for display."""
+    task: asyncio.Task[None] | None = field(default=None, repr=False)
+    outlives: bool = False
+    """Whether the child keeps running if the supervisor is killed, and handles its own shutdown."""
+
+
+class Supervisor:
+    """Starts children, restarts those that end, and stops all of them."""
+
+    def __init__(
+        self,
+        clock: Clock,
+        on_change: Callable[[list[ProcessState]], None],
+        forks: ForkServer | None = None,
+    ) -> None:
+        """Call ``on_change`` on every start and exit. Use ``forks`` to start children with our own interpreter."""
+        self._clock = clock
+        self._on_change = on_change
+        self._forks = forks
+        self._children: dict[str, Child] = {}
+        self._stopping = False
+
+    @property
+    def states(self) -> list[ProcessState]:
+        """The current status of all children."""
+        return [
+            ProcessState(child.name, _pid_of(child), child.restarts, child.started_ms)
+            for child in self._children.values()
+        ]
+
+    def add(self, child: Child) -> None:
+        """Start ``child`` now and keep it running until ``stop`` is called."""
+        assert child.name not in self._children, f"{child.name} is supervised already"
+        self._children[child.name] = child
+        child.task = asyncio.create_task(self._keep(child), name=f"supervise {child.name}")
+
+    async def retire(self, name: str) -> None:
+        """Stop the child ``name`` and stop supervising it. Do nothing if there is no such child."""
+        child = self._children.pop(name, None)
+        if child is None:
+            return
+        if child.task is not None:
+            child.task.cancel()
+            await asyncio.gather(child.task, return_exceptions=True)
+        await end(child.process)
+        self._on_change(self.states)
+
+    def rename(self, name: str, new: str) -> None:
+        """Rename the child ``name`` to ``new``. Do nothing if there is no such child."""
+        child = self._children.pop(name, None)
+        if child is not None:
+            assert new not in self._children, f"{new} is supervised already"
+            child.name = new
+            self._children[new] = child
+            self._on_change(self.states)
+
+    async def stop(self) -> None:
+        """Stop all children in parallel with SIGTERM and then SIGKILL. None is left when this returns."""
+        self._stopping = True
+        tasks = [child.task for child in self._children.values() if child.task is not None]
+        for task in tasks:
+            task.cancel()
+        # A task that is cancelled during a start kills its own process before it finishes.
+        await asyncio.gather(*tasks, return_exceptions=True)
+        await asyncio.gather(*(end(child.process) for child in self._children.values()))
+        self._on_change(self.states)
+
+    async def _keep(self, child: Child) -> None:
+        while not self._stopping:
+            await asyncio.sleep(next_delay_ms(child.failures) / 1000)
+            try:
+                await self._start(child)
+            except OSError as error:
+                child.failures += 1
+                log.error("child_not_started", name=child.name, why=str(error))
+                continue
+            assert child.process is not None
+            code = await child.process.wait()
+            lived_ms = (self._clock.monotonic_ns() - child.started_ns) // 1_000_000
+            child.failures = 1 if lived_ms >= STABLE_MS else child.failures + 1
+            child.restarts += 1
+            log.warning("child_ended", name=child.name, code=code, lived_ms=lived_ms)
+            self._on_change(self.states)
+
+    async def _start(self, child: Child) -> None:
+        with child.log_file.open("ab") as output:
+            ours = child.argv[0] == sys.executable and child.environment is None
+            if self._forks is not None and ours and not child.outlives:
+                child.process = await self._forks.start(child.argv, output.fileno())
+            else:
+                child.process = await asyncio.create_subprocess_exec(
+                    *child.argv,
+                    stdin=asyncio.subprocess.PIPE,
+                    stdout=output,
+                    stderr=output,
+                    env=child.environment,
+                    preexec_fn=None if child.outlives else dying_with(os.getpid()),
+                    start_new_session=True,
+                )
+        child.started_ns, child.started_ms = self._clock.monotonic_ns(), self._clock.unix_ms()
+        self._on_change(self.states)
+
+
+def _pid_of(child: Child) -> int:
+    process = child.process
+    return process.pid if process is not None and process.returncode is None else 0
+
+
+async def end(process: asyncio.subprocess.Process | Forked | None) -> None:
+    """Stop a process that we started: close its stdin, send SIGTERM, and kill it after the grace period."""
+    if process is None or process.returncode is not None:
+        return
+    if process.stdin is not None:
+        process.stdin.close()
+    try:
+        process.send_signal(signal.SIGTERM)
+        await asyncio.wait_for(process.wait(), STOP_GRACE_S)
+    except TimeoutError:
+        # The process may have just exited.
+        with suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+    except ProcessLookupError:
+        pass
+
+
+def write_states(states: list[ProcessState], path: Path) -> None:
+    """Atomically write ``states`` as JSON."""
+    replace_file(path, msgspec.json.encode(states))
+
+
+def read_states(path: Path) -> dict[str, ProcessState]:
+    """Read the process states from ``path``, by name. Return an empty dict if the file is unreadable."""
+    try:
+        states = msgspec.json.decode(path.read_bytes(), type=list[ProcessState])
+    except (OSError, msgspec.DecodeError):
+        return {}
+    return {state.name: state for state in states}

@@ -1,0 +1,151 @@
+"""Forecasts of which limited resources will be exhausted. No I/O.
+
+Each limited resource of each service (memory, disk, files, pool, queue, quota) has its own
+forecaster (``engine.core.stats.time_to_limit``). The input is the used fraction, so the limit is always 1 and
+units do not matter. A forecast stays active while the rise continues. If usage drops back, the rise
+is erased from the history, so that the same leak is detected again after a restart.
+"""
+
+from collections import deque
+from dataclasses import dataclass
+from math import inf
+
+from engine.core.stats.ramp import PAST
+from engine.core.stats.time_to_limit import Crossing, Runway
+
+MAX_WATCHED = 4_096
+"""Maximum number of tracked signals. Samples of further signals are dropped and counted."""
+MOST_SHARE = 1_000.0
+"""Largest valid used fraction. Demand can exceed the limit, but not a thousandfold."""
+STANDS_SAMPLES = 10
+"""A forecast expires after this many samples that did not confirm it."""
+SILENT_S = 10.0
+SILENT_PERIODS = 3.0
+"""A forecast expires if its signal is silent for both ``SILENT_S`` and this many sample periods."""
+FALLEN = 0.5
+"""The fraction of the rise below which the signal counts as having dropped back."""
+FURTHEST_S = 30 * 86_400.0
+"""Forecasts are capped at one month ahead."""
+
+
+@dataclass(frozen=True, slots=True)
+class Foreseen:
+    """A forecast that a resource will be exhausted if its trend continues. Times are Unix seconds."""
+
+    service: str
+    kind: str
+    """The kind of resource, as the caller named it."""
+    share: float
+    """The used fraction in the newest sample."""
+    usual_share: float
+    """The used fraction before the rise began."""
+    began_s: float
+    said_s: float
+    """When the forecast was last confirmed."""
+    crosses_s: float
+    earliest_s: float
+    latest_s: float
+    samples: int
+    """Number of samples in the rise."""
+
+
+class _Watched:
+    """One signal's forecaster, recent samples and active forecast."""
+
+    def __init__(self) -> None:
+        self.runway = Runway(1.0, is_above=True)
+        self.past: deque[tuple[float, float]] = deque(maxlen=PAST)
+        self.standing: Foreseen | None = None
+        self.unsaid = 0
+        """Number of samples since the forecast was last confirmed."""
+
+    def add(self, at_s: float, service: str, kind: str, share: float) -> None:
+        self.past.append((at_s, share))
+        crossing = self.runway.step(at_s, share)
+        if crossing is not None:
+            self.standing, self.unsaid = (
+                _foreseen(crossing, at_s, service, kind, share, self.past),
+                0,
+            )
+        elif self.standing is not None:
+            self.unsaid += 1
+            self._look_back(share)
+
+    def _look_back(self, share: float) -> None:
+        """Erase the rise from the history if the signal has dropped back."""
+        standing = self.standing
+        assert standing is not None
+        climbed = standing.share - standing.usual_share
+        if share > standing.usual_share + FALLEN * climbed:
+            return
+        kept = [(at_s, earlier) for at_s, earlier in self.past if at_s < standing.began_s]
+        self.runway, self.standing = Runway(1.0, is_above=True), None
+        self.past.clear()
+        for at_s, earlier in kept:
+            self.past.append((at_s, earlier))
+            self.runway.step(at_s, earlier)
+
+    def stands(self, now_s: float) -> bool:
+        """Check whether the forecast is still active."""
+        if self.standing is None or self.unsaid > STANDS_SAMPLES:
+            return False
+        (first_s, _), (last_s, _) = self.past[0], self.past[-1]
+        period_s = (last_s - first_s) / max(1, len(self.past) - 1)
+        return now_s - last_s <= max(SILENT_S, SILENT_PERIODS * period_s)
+
+
+class Outlook:
+    """Forecasts exhaustion for all limited resources of one system. Pass it every sample in order."""
+
+    def __init__(self) -> None:
+        self._watched: dict[tuple[str, str], _Watched] = {}
+        self.dropped = 0
+        """Number of samples dropped because they were invalid or exceeded ``MAX_WATCHED`` signals."""
+
+    def add(self, at_s: float, service: str, kind: str, share: float) -> bool:
+        """Add the fraction (0 to 1) of a resource that ``service`` uses. Return False if it is dropped."""
+        watched = self._watched.get((service, kind))
+        # This form of the comparison also rejects NaN.
+        if not 0.0 <= share <= MOST_SHARE:
+            self.dropped += 1
+            return False
+        if watched is None:
+            if len(self._watched) >= MAX_WATCHED:
+                self.dropped += 1
+                return False
+            watched = self._watched[service, kind] = _Watched()
+        watched.add(at_s, service, kind, share)
+        return True
+
+    def standing(self, now_s: float) -> tuple[Foreseen, ...]:
+        """Return the forecasts that are active at ``now_s``, soonest first."""
+        found = [
+            watched.standing
+            for watched in self._watched.values()
+            if watched.standing is not None and watched.stands(now_s)
+        ]
+        return tuple(sorted(found, key=lambda foreseen: foreseen.crosses_s))
+
+
+def _foreseen(
+    crossing: Crossing,
+    at_s: float,
+    service: str,
+    kind: str,
+    share: float,
+    past: deque[tuple[float, float]],
+) -> Foreseen:
+    began_s = at_s - crossing.age_s
+    latest_s = crossing.latest_s if crossing.latest_s < inf else FURTHEST_S
+    return Foreseen(
+        service,
+        kind,
+        share,
+        crossing.usual,
+        began_s,
+        at_s,
+        at_s + min(crossing.left_s, FURTHEST_S),
+        at_s + min(crossing.earliest_s, FURTHEST_S),
+        at_s + min(latest_s, FURTHEST_S),
+        sum(time_s >= began_s for time_s, _ in past),
+    )

@@ -1,0 +1,117 @@
+"""Seasonality: what a signal did at the same phase of earlier periods. No I/O.
+
+The period is the first clear autocorrelation peak after the autocorrelation has been negative. It
+is computed over a bounded history with a Fourier transform (Wiener-Khinchin) each time the sample
+count doubles, so the cost per sample falls. The expected value is the whole range seen around the
+same phase, which tolerates an edge that comes slightly early or late.
+"""
+
+from collections import deque
+
+import numpy as np
+from numpy.typing import NDArray
+
+from engine.core.stats.baseline import Habit
+
+PAST = 2_048
+"""Number of samples that are searched for a period."""
+SEASONS = 3
+LEAST_CORRELATION = 0.3
+AS_GOOD = 0.9
+"""A peak with this fraction of the highest correlation counts as equally good."""
+PHASES = 24
+"""Number of phases per period, like the hours of a day."""
+LEVEL_SAMPLES = 16.0
+"""Number of samples in the moving average. A stretch can be anomalous although none of its values is."""
+_FIRST_LOOK = 100
+_LEAST_SEASON = 3
+
+
+def season_of(past: NDArray[np.float64]) -> int:
+    """Return the period of ``past`` in samples, or 0 if no pattern repeats three times."""
+    length = len(past)
+    in_order = np.sort(past)
+    low, high = in_order[length // 50], in_order[-1 - length // 50]
+    centred = np.clip(past, low, high)
+    centred -= centred.mean()
+    spectrum = np.fft.rfft(centred, 1 << (2 * length - 1).bit_length())
+    power = spectrum * np.conj(spectrum)
+    products = np.fft.irfft(power)[: length // SEASONS]
+    if len(products) < _LEAST_SEASON or products[0] <= 1e-12 * max(1.0, float(high * high)):
+        return 0
+    # Correct for the smaller number of pairs at longer lags.
+    correlation = products / products[0] * length / (length - np.arange(len(products)))
+    negative = np.flatnonzero(correlation < 0.0)
+    if not len(negative):
+        return 0
+    after = correlation[negative[0] :]
+    highest = float(after.max())
+    # Multiples of the period correlate equally well, so take the first peak that is good enough.
+    season = int(negative[0]) + int(np.argmax(_peaks(after, AS_GOOD * highest)))
+    is_peak = 0 < season - negative[0] < len(after) - 1
+    return season if is_peak and highest >= LEAST_CORRELATION else 0
+
+
+def _peaks(values: NDArray[np.float64], least: float) -> NDArray[np.bool_]:
+    """Return a mask of the local maxima of ``values`` that are at least ``least``."""
+    peaks = np.zeros(len(values), dtype=np.bool_)
+    inner = values[1:-1]
+    peaks[1:-1] = (inner >= values[:-2]) & (inner > values[2:]) & (inner >= least)
+    return peaks
+
+
+class Season:
+    """One signal's history, with baselines of its value and its moving average for each phase."""
+
+    def __init__(self) -> None:
+        self._past: deque[float] = deque(maxlen=PAST)
+        self._seen = 0
+        self._look_at = _FIRST_LOOK
+        self._of_value, self._of_level = Habit(), Habit()
+        self._level = 0.0
+        self.length = 0
+        """The period in samples, or 0 while none is known."""
+
+    def surprise(self, place: float) -> float:
+        """Learn the value ``place`` and return its log10 novelty score for this phase. 0 without a period."""
+        self._keep(place)
+        return self._learn(self._seen, place) if self.length else 0.0
+
+    def outside(self, value: float) -> float:
+        """Return how far ``value`` is outside its phase's range in recent periods. 0 inside or without a period.
+
+        Unused, and kept only because it was released. Do not pass one signal to both this method
+        and ``surprise``.
+        """
+        past = np.array(self._past)
+        self._keep(value)
+        slack = max(1, self.length // PHASES)
+        if not self.length or SEASONS * self.length + slack > len(past):
+            return 0.0
+        middles = len(past) - self.length * np.arange(1, SEASONS + 1)
+        around = past[middles[:, None] + np.arange(-slack, slack + 1)]
+        return max(value - float(around.max()), float(around.min()) - value, 0.0)
+
+    def _keep(self, place: float) -> None:
+        """Add a value to the history, after searching for the period if that is due."""
+        if self._seen >= self._look_at:
+            self._look_at *= 2
+            self._look()
+        self._past.append(place)
+        self._seen += 1
+
+    def _look(self) -> None:
+        """Search for the period. If it has changed, learn the phase baselines again from the history."""
+        length = season_of(np.array(self._past))
+        if length == self.length:
+            return
+        self.length, self._level = length, self._past[0]
+        self._of_value, self._of_level = Habit(), Habit()
+        if length:
+            for seen, place in enumerate(self._past, self._seen - len(self._past) + 1):
+                self._learn(seen, place)
+
+    def _learn(self, seen: int, place: float) -> float:
+        phase = seen % self.length // max(1, self.length // PHASES)
+        self._level += (place - self._level) / LEVEL_SAMPLES
+        return self._of_value.surprise(phase, place) + self._of_level.surprise(phase, self._level)

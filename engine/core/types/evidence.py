@@ -1,0 +1,80 @@
+"""Value types for observations: signals, anomalies, evidence, hypotheses and process instances."""
+
+from engine.core.types.kinds import FaultKind, SignalKind, SourceKind
+from engine.core.types.names import Grown, ServiceName, Value
+
+
+class Signal(Value, frozen=True):
+    """Identifier of one metric series: of a service, or of the calls from ``caller`` to that service."""
+
+    service: ServiceName
+    kind: SignalKind
+    caller: str = ""
+    """The calling service. Empty for a signal of the service itself."""
+
+
+class Anomaly(Value, frozen=True):
+    """A signal that deviates from its baseline."""
+
+    signal: Signal
+    observed_permille: int
+    expected_permille: int
+    samples: int
+    """Number of requests or scrapes on which the observation is based."""
+    likelihood_permille: int
+    """Probability, in thousandths, that the signal really deviates from its baseline."""
+
+
+class Evidence(Value, frozen=True):
+    """One piece of evidence for or against a hypothesis: a signal, a change or a log template."""
+
+    signal: Signal
+    weight_permille: int
+    """The signed change in the hypothesis's log-odds (natural logarithm), in thousandths."""
+    template: str = ""
+    """A log template with typed placeholders in place of every variable part; never a raw line."""
+
+
+class Hypothesis(Value, frozen=True):
+    """A suspected service and kind of fault, with a probability and its evidence."""
+
+    service: ServiceName
+    kind: FaultKind
+    probability_permille: int
+    evidence: tuple[Evidence, ...] = ()
+
+
+class Generation(Value, frozen=True):
+    """Identifier of one process instance of a service, which an action names as its precondition."""
+
+    pid: int
+    """The process ID or, for a container, pod or unit, a 48-bit number derived from its own ID.
+
+    That number also distinguishes process instances, and fits into every wire format.
+    """
+    started_ms: int
+    """When the process started, in Unix milliseconds as its supervisor recorded it."""
+    release: str
+    """The release as the orchestrator names it. A container image ID has 71 characters."""
+
+
+# --- since log format 3 ---------------------------------------------------------------------------
+
+
+class Source(Grown, frozen=True):
+    """A telemetry source that showed an agent a failure, and so must also confirm the recovery."""
+
+    SINCE = 3
+    kind: SourceKind
+    service: ServiceName
+    digest: bytes = b""
+    """Digest of the alert name, address or log template, if there are several. Never the text itself."""
+
+
+class Fact(Grown, frozen=True):
+    """One named item of an informational record: a text, a number or both."""
+
+    SINCE = 3
+    name: str
+    text: str = ""
+    number: int = 0

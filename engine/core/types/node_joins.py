@@ -1,0 +1,37 @@
+"""Operations with which nodes join by using a reusable token.
+
+``Dismissed`` revokes such a token, and ``Expired`` reports its expiry.
+"""
+
+from engine.core.types.kinds import Policy
+from engine.core.types.names import AuthorId, CommandId, Grown
+
+
+class JoinTokenCreated(Grown, frozen=True, tag="join-token-created"):
+    """An operator's command that registers a key whose holders can add nodes, from the next epoch on."""
+
+    SINCE = 4
+    command: CommandId
+    name: AuthorId
+    public_key: bytes
+    claim: bytes
+    """The key's own signature over the name, which proves possession."""
+    mode: Policy
+    """The highest level of autonomy that the swarm has over the services of these nodes."""
+    until_ms: int
+    """Expiry time in Unix milliseconds. The token expires once f+1 agents report that time as passed."""
+    founding: bytes = b""
+    """The encoded bootstrap fleet, if it was never replaced. The epoch configuration has only its digest."""
+
+
+class NodeJoined(Grown, frozen=True, tag="node-joined"):
+    """A new node with its services, signed with a join token; takes effect with the next epoch."""
+
+    SINCE = 4
+    token: AuthorId
+    name: AuthorId
+    public_key: bytes
+    claim: bytes
+    """The signature of the node's own key over its name, which proves possession."""
+    services: bytes
+    """Encoded ``engine.consensus.cluster.join_tokens.NodeServices``."""

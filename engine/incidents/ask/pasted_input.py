@@ -1,0 +1,75 @@
+"""Built-in analysis of a diff or a log line that the user supplies. No I/O."""
+
+import re
+
+from engine.analysis.diagnosis.diffs import Changed, changed_lines
+from engine.core.types import FaultKind
+from engine.incidents.ask.answer import Answer, Part, Statement
+from engine.incidents.postmortem.model import Postmortem
+from engine.telemetry.known_causes import CAUSES, cause_in
+from engine.telemetry.templates import typed
+
+__all__ = ["Changed", "about_change", "about_line", "changed_lines"]
+
+MOST_SUSPECTED = 3
+MOST_SHOWN = 120
+_WORD = re.compile(r"[a-z]{2,}")
+_WORDS = {
+    FaultKind.CRASH: "memory heap limit signal exit panic image command entrypoint memlimit",
+    FaultKind.HANG: "timeout lock wait thread threads pool workers queue deadline sleep",
+    FaultKind.SLOW: "timeout cache ttl pool index retry retries batch limit workers threads sleep for query",
+    FaultKind.LEAK: "cache close buffer pool append keep size limit max",
+    FaultKind.LOCKED: "lock transaction commit isolation for update select timeout",
+    FaultKind.USED_UP: "pool connections limit max files size quota nofile maxmemory disk",
+    FaultKind.UNREACHABLE: "host port url address dns proxy network policy tls name listen bind",
+    FaultKind.REFUSED: "password token secret key cert certificate user role credential tls expiry",
+    FaultKind.OVERLOADED: "retry retries replicas limit rate cache workers concurrency batch",
+    FaultKind.BACKLOG: "queue workers concurrency batch prefetch consumer rate limit",
+    FaultKind.FAILED: "schedule cron command image entrypoint timeout deadline path",
+}
+_SETTINGS = "host port url timeout limit pool user password key cert path size max enabled replicas"
+"""Keywords for the most common mistakes in a release or its settings."""
+
+
+def about_change(change: str, told: Postmortem | None) -> Answer:
+    """Return the added lines of a diff whose keywords best match the incident's cause.
+
+    The result is a starting point for investigation, not proof.
+    """
+    suspect = told.cause.suspect if told is not None else None
+    kind = FaultKind(suspect.kind) if suspect is not None else None
+    words = set((_WORDS.get(kind, "") if kind is not None else "").split()) | set(_SETTINGS.split())
+    if suspect is not None:
+        words |= set(_WORD.findall(suspect.service))
+    lines = [it for it in changed_lines(change) if it.text[0] == "+"]
+    ranked = sorted(lines, key=lambda it: -len(words & set(_WORD.findall(it.text.lower()))))
+    found = [it for it in ranked if words & set(_WORD.findall(it.text.lower()))]
+    if not found:
+        return Answer((Statement(f"None of its {len(lines)} added lines speaks of what broke."),))
+    about = f" {suspect.text}" if suspect is not None else " something broke"
+    return Answer(
+        (
+            Statement(
+                f"By their words alone, these of its {len(lines)} added lines could be why{about}."
+            ),
+        ),
+        (
+            Part(
+                "Look here first",
+                tuple(
+                    Statement(f"line {it.number}: {it.text[:MOST_SHOWN]}")
+                    for it in found[:MOST_SUSPECTED]
+                ),
+            ),
+        ),
+    )
+
+
+def about_line(line: str) -> Answer:
+    """Explain a log line and suggest a fix if it matches a known cause."""
+    template = typed(line)
+    cause = CAUSES.get(cause_in(line))
+    if cause is None:
+        return Answer((Statement(f"No known cause is told in these words: {template}"),))
+    remedy = f"{cause.remedy[:1].upper()}{cause.remedy[1:]}."
+    return Answer((Statement(f"It says that {cause.name}."), Statement(remedy)))

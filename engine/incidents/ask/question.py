@@ -1,0 +1,554 @@
+"""Parsing of a question into services, an incident number, a time range and an intent. No I/O.
+
+A question is only matched against known names. It is never executed as a command.
+"""
+
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import datetime, tzinfo
+from enum import StrEnum
+from types import MappingProxyType
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.config.services import Spellings
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.incidents.ask.concepts import Idea, closest, idea_like, idea_of, is_filler, plain_word
+from engine.incidents.ask.releases import Live
+from engine.incidents.ask.time_ranges import span_in
+from engine.incidents.ask.user_availability import beneath, fronts
+from engine.stream.past_incidents import PastIncident
+
+MAX_CHARACTERS = 2_000
+MAX_WORDS = 60
+"""Maximum number of words read from a question, because each unknown word is compared with all known ones."""
+MOST_UNKNOWN = 3
+_WORD = re.compile(r"(?<![\w.-])[\w.-]*\w")
+_SHORTENED = re.compile(r"(?<=\w)'(?:s|re|ve|ll|d|m|t)\b")
+_INCIDENT = re.compile(r"(?:#|\b(?:incident|vorfall)\s+#?)(\d{1,9})\b", re.IGNORECASE)
+_NOT = re.compile(r"\b(?:not|never|nobody|nicht|nie)\b|n['\u2019]t\b", re.IGNORECASE)
+SHORTEST = 3
+"""A word must be longer than this to be used as a keyword of an incident."""
+RECENT_MS = 15 * 60_000
+NOISE = frozenset({"claimed", "unfounded"})
+"""Statuses of incidents that only one agent reported."""
+
+
+class Aim(StrEnum):
+    """What a question mainly asks for. The answer puts this first."""
+
+    TO_DO = "to do"
+    DONE = "done"
+    REPAIRED = "repaired"
+    """Whether a service was restarted, rolled back or otherwise fixed."""
+    BEFORE = "before"
+    CHANGE = "change"
+    """What changed before the incident, and whether a release or a setting caused it."""
+    CALLED = "called"
+    """Who was paged and who acknowledged."""
+    WHY = "why"
+    LASTED = "lasted"
+    """How long the incident lasted."""
+    TIMES = "times"
+    """When the incident began and ended."""
+    LOST = "lost"
+    """The impact on users."""
+    COUNT = "count"
+    """How many incidents there were."""
+    LIST = "list"
+    """Which incidents there were."""
+    MOSTLY = "mostly"
+    """Which service caused the most incidents."""
+    WORST = "worst"
+    HELPED = "helped"
+    """Whether the fix helped."""
+    APPROVED = "approved"
+    STATE = "state"
+    """Whether the incident is resolved."""
+    RUNBOOK = "runbook"
+    NOTED = "noted"
+    """The notes that people wrote about the incident."""
+    FROZEN = "frozen"
+    """Whether automation is frozen."""
+    LIED = "lied"
+    """Which agent was proven to be Byzantine."""
+
+
+_AIMS: tuple[tuple[Aim, frozenset[Idea]], ...] = tuple(
+    (aim, frozenset(ideas))
+    for aim, *ideas in (
+        (Aim.LIED, Idea.LIE),
+        (Aim.FROZEN, Idea.FREEZE),
+        (Aim.RUNBOOK, Idea.RUNBOOK),
+        (Aim.NOTED, Idea.NOTE),
+        (Aim.MOSTLY, Idea.MOSTLY),
+        (Aim.WORST, Idea.MOST),
+        # "Why was I called?" asks for the cause; "how long until they answered" asks about the
+        # page.
+        (Aim.WHY, Idea.WHY, Idea.CALL),
+        (Aim.CALLED, Idea.LENGTH, Idea.ACK),
+        (Aim.LASTED, Idea.LENGTH),
+        (Aim.COUNT, Idea.COUNT, Idea.INCIDENTS),
+        (Aim.LIST, Idea.PEOPLE, Idea.INCIDENTS),
+        (Aim.LOST, Idea.COUNT, Idea.PEOPLE),
+        (Aim.LOST, Idea.MONEY),
+        (Aim.LASTED, Idea.COUNT, Idea.SPAN),
+        (Aim.COUNT, Idea.COUNT, Idea.INCIDENT),
+        (Aim.COUNT, Idea.OFTEN),
+        (Aim.LOST, Idea.LOSE),
+        (Aim.APPROVED, Idea.APPROVE, Idea.WHO),
+        (Aim.HELPED, Idea.HELP),
+        (Aim.HELPED, Idea.REPAIR, Idea.WELL),
+        (Aim.APPROVED, Idea.APPROVE),
+        (Aim.TO_DO, Idea.DO),
+        (Aim.TO_DO, Idea.AVOID),
+        # Example: "Why did it crash the first time?"
+        (Aim.WHY, Idea.WHY, Idea.EVER),
+        (Aim.BEFORE, Idea.EVER),
+        (Aim.CALLED, Idea.CALL),
+        (Aim.CALLED, Idea.ACK),
+        (Aim.DONE, Idea.ALTER, Idea.MEND),
+        (Aim.CHANGE, Idea.ALTER),
+        (Aim.TIMES, Idea.WHEN),
+        (Aim.WHY, Idea.WHY),
+        (Aim.WHY, Idea.SURE),
+        (Aim.WHY, Idea.GUILT),
+        (Aim.DONE, Idea.WHO),
+        (Aim.DONE, Idea.DONE),
+        (Aim.DONE, Idea.HOW, Idea.END),
+        (Aim.REPAIRED, Idea.REPAIR),
+        # Examples: "Is it down again?", "Does it work again?", "Can customers pay again?"
+        (Aim.STATE, Idea.IS, Idea.BEFORE),
+        (Aim.STATE, Idea.WELL, Idea.BEFORE),
+        (Aim.STATE, Idea.PEOPLE, Idea.BEFORE),
+        (Aim.BEFORE, Idea.BEFORE),
+        (Aim.STATE, Idea.NOW),
+        (Aim.STATE, Idea.OPEN),
+        (Aim.LIST, Idea.INCIDENTS),
+        (Aim.LIST, Idea.EVERY, Idea.INCIDENT),
+        (Aim.STATE, Idea.END),
+        (Aim.STATE, Idea.IS, Idea.MEND),
+        (Aim.DONE, Idea.MEND),
+        (Aim.STATE, Idea.WELL),
+        (Aim.COUNT, Idea.COUNT),
+        (Aim.STATE, Idea.IS),
+    )
+)
+"""Pairs of an intent and its required concepts.
+
+The first pair whose concepts are all in the question wins.
+"""
+OF_ALL = frozenset({None, Aim.STATE, Aim.DONE})
+"""Intents that apply to every incident in a time range."""
+OF_DEEDS = frozenset({Aim.HELPED, Aim.APPROVED, Aim.REPAIRED})
+"""Intents that apply only to incidents in which an action was taken."""
+OF_MANY = frozenset({Aim.COUNT, Aim.LIST, Aim.MOSTLY})
+"""Intents whose answer covers several incidents."""
+_OF_WHO_FEELS = frozenset({None, Aim.WHY, Aim.STATE, Aim.LASTED, Aim.TIMES, Aim.LOST})
+"""Intents that are treated as questions about user impact if the named services are user-facing."""
+_PAST = frozenset(
+    [
+        "was",
+        "were",
+        "did",
+        "had",
+        "could",
+        "went",
+        "broke",
+        "fell",
+        "began",
+        "happened",
+        "war",
+        "waren",
+        "wurde",
+        "wurden",
+        "hatte",
+        "hatten",
+        "konnte",
+        "konnten",
+        "ging",
+        "gingen",
+        "gab",
+        "hat",
+    ]
+)
+_PRESENT = frozenset(
+    [
+        "is",
+        "are",
+        "does",
+        "do",
+        "has",
+        "have",
+        "ist",
+        "sind",
+        "geht",
+        "gehen",
+        "laeuft",
+        "laufen",
+        "now",
+        "currently",
+    ]
+)
+_PAST_FORM = re.compile(r"\w{3,}[^e]ed")
+"""Matches past forms such as ``failed``, but not ``need``.
+
+A present-tense word overrides it, as in ``is it fixed?``.
+"""
+
+
+class Question(msgspec.Struct, frozen=True):
+    """A user's question, parsed into its subject, time range and intent."""
+
+    text: str = ""
+    services: tuple[str, ...] = ()
+    """The services that the question names."""
+    promise: str = ""
+    """The subject of the fleet's SLO, if the question names it.
+
+    A failure of any service may affect it.
+    """
+    incident: str = ""
+    """The incident number, if the question gives one."""
+    since_ms: int = 0
+    """Start of the time range in Unix milliseconds, or 0 if the question names no time."""
+    aim: Aim | None = None
+    until_ms: int = 0
+    """End of the time range, or 0 if it extends to the present."""
+    when: str = ""
+    """The time range as worded in an answer."""
+    unknown: tuple[str, ...] = ()
+    """The words of the question that were not recognized."""
+    is_of_future: bool = False
+    is_of_money: bool = False
+    is_foreign: bool = False
+    """Whether the question is unrelated to incidents or names a service that does not exist."""
+    words: tuple[str, ...] = ()
+    """The words of the question that also occur in incident descriptions."""
+    is_of_open: bool = False
+    """Whether the question counts only open incidents."""
+    at_ms: int = 0
+    """The point in time that the question asks about, or 0 if it names none."""
+    is_of_users: bool = False
+    """Whether the question is about user impact."""
+    is_of_now: bool = False
+    """Whether the question is about the present rather than the past."""
+    beneath: tuple[str, ...] = ()
+    """The dependencies of the named services. A failing dependency also affects those services."""
+    is_of_first: bool = False
+    """Whether the question refers to the oldest matching incident rather than the newest."""
+    is_of_repair: bool = False
+    """Whether the question is about a past fix, as in "why was it restarted?"."""
+
+    @property
+    def is_of_a_time(self) -> bool:
+        """Whether the question asks for everything that happened in a time range."""
+        named = self.services or self.promise or self.incident
+        return bool(self.since_ms and not named and self.aim in OF_ALL)
+
+
+_NONE: Mapping[str, Live] = MappingProxyType({})
+_NO_GROUPS: Mapping[str, Collection[str]] = MappingProxyType({})
+
+
+def understand(
+    text: str,
+    fleet: Manifest,
+    now: datetime,
+    told: Collection[str] = frozenset(),
+    releases: Mapping[str, Live] = _NONE,
+    groups: Mapping[str, Collection[str]] = _NO_GROUPS,
+) -> Question:
+    """Parse the question ``text`` about ``fleet``, resolving times in the time zone of ``now``.
+
+    ``told`` contains the keywords of past incidents; using one may refer to such an incident. A
+    name in ``releases`` refers to the services that ran that release, from the time it went live. A
+    name in ``groups`` refers to that group's services, or to user impact if one of them is
+    user-facing.
+    """
+    text = text[:MAX_CHARACTERS]
+    number = _INCIDENT.search(text)
+    plain = _SHORTENED.sub("", plain_word(_INCIDENT.sub(" incident ", text)))
+    named = [it for it in _WORD.findall(plain) if it in releases]
+    # Remove release names before parsing times, because 2.4.10 is also a valid date.
+    plain = _WORD.sub(lambda it: "it" if it[0] in releases else it[0], plain)
+    span = span_in(plain, now)
+    if named and not span.since_ms:
+        since_ms = min(releases[it].since_ms for it in named)
+        span = replace(span, since_ms=since_ms, said=f"since {named[0]} went live")
+    words = _WORD.findall(span.rest)[:MAX_WORDS]
+    names = _Names(fleet, groups)
+    ideas: set[Idea] = set()
+    found = {service for it in named for service in releases[it].services}
+    if len(found) == len(fleet.service):
+        found.clear()  # A release shared by all services does not narrow the question.
+    unknown: list[str] = []
+    heard: list[str] = []
+    place = 0
+    while place < len(words):
+        pair = "-".join(words[place : place + 2])
+        for word, length in ((pair, 2), (words[place], 1)):
+            before = words[place - 1] if place else ""
+            if name := names.match(word, before, words[place + length : place + length + 1]):
+                found.add(name)
+                ideas |= names.beside(word)
+                break
+            if group := names.group(word):
+                ideas.add(group[0])
+                found |= group[1]
+                break
+            idea = idea_of(word)
+            if word in told and idea in (None, Idea.FILLER, Idea.THING):
+                heard.append(word)
+                idea = Idea.FILLER
+            if idea is not None:
+                ideas.add(idea)
+                break
+        else:
+            word, length = words[place], 1
+            if name := names.like(word):
+                found.add(name)
+            elif (idea := idea_like(word)) is not None:
+                ideas.add(idea)
+            elif len(parts := re.split(r"[-_.]+", word)) > 1 and any(map(names.has, parts)):
+                words[place : place + 1] = parts
+                continue
+            else:
+                unknown.append(word)
+        place += length
+    aim = next((aim for aim, needed in _AIMS if needed <= ideas), None)
+    promise = names.subject if names.subject in found and not names.is_service else ""
+    services = tuple(it.name for it in fleet.service if it.name in found)
+    return Question(
+        text,
+        services,
+        promise,
+        number[1] if number else "",
+        span.since_ms,
+        aim,
+        span.until_ms,
+        span.said,
+        tuple(unknown[:MOST_UNKNOWN]),
+        Idea.FUTURE in ideas and aim is not Aim.TO_DO,
+        Idea.MONEY in ideas,
+        bool(words)
+        and _is_foreign(ideas, bool(found or number or heard), bool(span.since_ms), bool(unknown)),
+        tuple(heard),
+        aim is Aim.COUNT and not ideas.isdisjoint({Idea.OPEN, Idea.NOW}),
+        span.at_ms,
+        _is_of_users(ideas, aim, services, promise, names.used),
+        not span.since_ms and _is_present(words),
+        tuple(sorted(beneath(fleet, services) - set(services))),
+        aim is Aim.WHY and Idea.EVER in ideas and "ever" not in words,
+        Idea.REPAIR in ideas and aim is Aim.WHY and not (_is_present(words) or _NOT.search(text)),
+    )
+
+
+def _is_of_users(
+    ideas: set[Idea], aim: Aim | None, services: Collection[str], promise: str, used: set[str]
+) -> bool:
+    """Check whether the question is about user impact in general.
+
+    "How many customers were hit by payments?" is about the payments service instead.
+    """
+    if services:
+        return aim in _OF_WHO_FEELS and Idea.REPAIR not in ideas and used.issuperset(services)
+    return bool(promise) or not ideas.isdisjoint({Idea.SITE, Idea.PEOPLE})
+
+
+def _is_present(words: Sequence[str]) -> bool:
+    """Check whether the question is in the present tense."""
+    if not _PAST.isdisjoint(words):
+        return False
+    return not _PRESENT.isdisjoint(words) or not any(map(_PAST_FORM.fullmatch, words))
+
+
+class _Names:
+    """Matcher for the names in a question: services, aliases, groups and the SLO's subject."""
+
+    def __init__(self, fleet: Manifest, groups: Mapping[str, Collection[str]]) -> None:
+        known: dict[str, tuple[str, ...]] = {it.name: it.aliases for it in fleet.service}
+        self.subject = fleet.objective.subject
+        self.is_service = self.subject in known
+        listed = [*known.items(), *([] if self.is_service else [(self.subject, ())])]
+        self._spellings = Spellings(listed)
+        self._groups, self._fleet = groups, fleet.name
+        self.used = fronts(fleet)
+        """The user-facing services."""
+        self._plain = {plain_word(it): name for name, more in listed for it in (name, *more)}
+
+    def group(self, word: str) -> tuple[Idea, set[str]] | None:
+        """Resolve the name of a namespace, a project or the fleet. Return None for other words.
+
+        A group with a user-facing service refers to the whole site. Any other group refers to its services.
+        """
+        if word != self._fleet and word not in self._groups:
+            return None
+        group = set(self._groups.get(word, ()))
+        is_site = word == self._fleet or not self.used.isdisjoint(group)
+        return (Idea.SITE, set()) if is_site else (Idea.PART, group)
+
+    def match(self, word: str, before: str, after: Sequence[str]) -> str:
+        """Return the name that ``word`` refers to, or an empty string.
+
+        In "any orders" and "orders lost", "orders" is an ordinary noun and not a service.
+        """
+        if word.endswith("s") and (before in _COUNTED or not _LOST.isdisjoint((before, *after))):
+            return ""
+        return self._spellings.match(word) or self._plain.get(word, "")
+
+    def beside(self, word: str) -> set[Idea]:
+        """Return the extra concepts of a name: an SLO subject such as "customers" also means users."""
+        is_people = word == self.subject and idea_of(word) is Idea.PEOPLE
+        return {Idea.PEOPLE} if is_people else set()
+
+    def has(self, word: str) -> bool:
+        """Check whether ``word`` is a known name."""
+        return word in self._plain
+
+    def like(self, word: str) -> str:
+        """Return the known name that ``word`` is a misspelling of, or an empty string."""
+        return self._plain.get(closest(word, list(self._plain)), "")
+
+
+_COUNTED = frozenset({"any", "many", "much", "no", "some", "more", "our", "viele", "keine"})
+_LOST = frozenset({"lose", "lost", "losing", "missed", "dropped", "verloren"})
+_ASIDE = frozenset(
+    {
+        Idea.EVERY,
+        Idea.FILLER,
+        Idea.HOW,
+        Idea.IS,
+        Idea.PART,
+        Idea.THING,
+        Idea.COUNT,
+        Idea.PEOPLE,
+        Idea.WHO,
+        Idea.ALTER,
+        Idea.MONEY,
+        Idea.DO,
+    }
+)
+"""Concepts that occur in questions on any topic, not only on incidents."""
+_OF_ANYTHING = frozenset({Idea.EVERY, Idea.FILLER, Idea.THING, Idea.IS, Idea.COUNT})
+"""Concepts that do not form a question unless a name or a time accompanies them."""
+
+
+def _is_foreign(ideas: set[Idea], is_named: bool, is_timed: bool, has_unknown: bool) -> bool:
+    """Check whether a question is unrelated to the incident history."""
+    if is_named:
+        return has_unknown and ideas <= _ASIDE
+    return has_unknown or (not is_timed and ideas <= _OF_ANYTHING)
+
+
+def moment(at_ms: int, zone: tzinfo | None, now_ms: int) -> str:
+    """Format a time, omitting the date if it is the same day as ``now_ms``."""
+    at, now = (datetime.fromtimestamp(it / 1_000, zone) for it in (at_ms, now_ms))
+    return f"{at:%H:%M:%S}" if at.date() == now.date() else f"{at:%Y-%m-%d %H:%M}"
+
+
+def about(
+    question: Question,
+    rows: Iterable[PastIncident],
+    now_ms: int = 0,
+    felt: Collection[str] | None = None,
+) -> list[PastIncident]:
+    """Return the incidents that ``question`` may refer to, best match first.
+
+    Open incidents come first, then those caused by a named service, then the newest. An incident
+    that ended without a diagnosis ranks below a diagnosed one from shortly before. If the question
+    asks for the worst, the longest comes first; open incidents count until ``now_ms``. If it names
+    a point in time, the incident nearest to that time comes first. A question about users matches
+    only the incident keys in ``felt``, if given.
+    """
+    if not question.is_of_users or question.incident:
+        felt = None
+    fitting = [row for row in rows if _fits(question, row, felt)]
+    named = question.services if felt is None else ()
+    recent_ms = max((row.opened_ms for row in fitting), default=0) - RECENT_MS
+
+    def order(row: PastIncident) -> tuple[int, ...]:
+        lasted_ms = (row.closed_ms or now_ms) - row.opened_ms if question.aim is Aim.WORST else 0
+        said = words_of(row) if question.words else ()
+        is_known = not row.is_vague and row.opened_ms >= recent_ms
+        other = bool(named) and row.service not in named
+        # "Did it help?" refers to the last incident in which an action was taken.
+        is_idle = question.aim in OF_DEEDS and not row.repair
+        # "Why was it restarted?" refers to an incident with a restart, unless another one is open.
+        was_not = question.is_of_repair and not _has_repaired(row, named)
+        is_idle = is_idle or (question.aim is Aim.NOTED and not row.noted)
+        heard = sum(it in said for it in question.words)
+        at_ms = question.at_ms
+        away_ms = max(row.opened_ms - at_ms, at_ms - (row.closed_ms or now_ms), 0) if at_ms else 0
+        is_doubtful = not (row.closed_ms or row.is_sure)
+        of_row = (is_idle, bool(row.closed_ms), was_not, other, not is_known, is_doubtful)
+        return -lasted_ms, away_ms // 60_000, -heard, *of_row, -row.opened_ms
+
+    if question.is_of_first:
+        return sorted(fitting, key=lambda it: (it.service not in named, it.opened_ms))
+    return sorted(fitting, key=order)
+
+
+def _has_repaired(row: PastIncident, services: Collection[str]) -> bool:
+    """Check whether the incident's fix touched one of ``services``, or any service if empty."""
+    said = _WORD.findall(row.repair)
+    return any(it in services for it in said) if services else bool(said)
+
+
+def words_of(row: PastIncident) -> set[str]:
+    """Return the keywords of an incident's description, without stop words and short words."""
+    said = " ".join((row.title, *row.words))
+    found = _WORD.findall(plain_word(said))
+    return {it for it in found if len(it) > SHORTEST and not is_filler(it)}
+
+
+def alike(
+    row: PastIncident | None, rows: Sequence[PastIncident], by_words: Collection[str] = ()
+) -> tuple[PastIncident, ...]:
+    """Return the closed incidents before ``row`` that are similar to it.
+
+    Incidents of the same service come first, starting with the same fault kind. They are followed
+    by incidents of that fault kind whose keys are in ``by_words``, the results of the keyword
+    search.
+    """
+    if row is None or not row.service:
+        return ()
+    before = [
+        it
+        for it in rows
+        if it.closed_ms and it.opened_ms < row.opened_ms and it.status not in NOISE
+    ]
+    same = [it for it in before if it.service == row.service]
+    others = [it for it in before if it.key in by_words and it.kind == row.kind]
+    found = [*sorted(same, key=lambda it: it.kind != row.kind), *others]
+    return tuple({it.key: it for it in found}.values())
+
+
+def precedents(
+    question: Question, row: PastIncident | None, before: Sequence[PastIncident]
+) -> tuple[PastIncident, ...]:
+    """Select the earlier incidents to mention in an answer.
+
+    Unless the question asks about earlier incidents, only those with the same cause are kept,
+    because the fix for a different fault would mislead.
+    """
+    if row is None or question.aim is Aim.BEFORE:
+        return tuple(before)
+    return tuple(it for it in before if (it.kind, it.told) == (row.kind, row.told))
+
+
+def _fits(question: Question, row: PastIncident, felt: Collection[str] | None = None) -> bool:
+    if question.incident:
+        return row.number == question.incident
+    if row.closed_ms and (question.is_of_open or row.closed_ms < question.since_ms):
+        return False
+    if row.status in NOISE:
+        return False
+    if question.until_ms and row.opened_ms >= question.until_ms:
+        return False
+    if felt is not None:
+        return row.key in felt
+    if question.is_of_now and not row.closed_ms and row.service in question.beneath:
+        return True
+    return not question.services or any(it in row.services for it in question.services)

@@ -1,0 +1,43 @@
+"""The release names that a question may use, and when each release went live. No I/O."""
+
+import re
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from engine.incidents.ask.concepts import plain_word
+from engine.incidents.views.report import Run
+
+__all__ = ["Live", "releases_in"]
+
+_NAME = re.compile(r"(?=.*\d)(?=.*\D).{3,}")
+"""Matches names such as ``2.4.1``, ``v17`` and ``4f3efd4``.
+
+A plain number or word is too ambiguous in a question.
+"""
+
+
+class Live(NamedTuple):
+    """The services that ran a release, and the time when it first went live."""
+
+    services: frozenset[str]
+    since_ms: int
+
+
+def releases_in(runs: Iterable[Run]) -> dict[str, Live]:
+    """Index the releases in ``runs`` (oldest first) by each normalized name a user may type.
+
+    The names include the image tag with and without a ``v``, so ``v2.4.1`` matches
+    ``shop/payments:2.4.1@sha256:…``.
+    """
+    first: dict[tuple[str, str], int] = {}
+    for run in runs:  # Most entries are restarts of the same release.
+        first.setdefault((run.service, run.release), run.seen_ms)
+    found: dict[str, Live] = {}
+    for (service, release), seen_ms in first.items():
+        whole = plain_word(release)
+        tag = whole.partition("@")[0].rpartition("/")[2].rpartition(":")[2]
+        for name in {whole, tag, tag.removeprefix("v"), f"v{tag}"}:
+            if _NAME.fullmatch(name):
+                known = found.get(name, Live(frozenset(), seen_ms))
+                found[name] = known._replace(services=known.services | {service})
+    return found

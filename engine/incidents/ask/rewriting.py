@@ -1,0 +1,37 @@
+"""Merging of validated LLM text into a built-in answer or a postmortem. No I/O."""
+
+from engine.incidents.ask.answer import Answer, Part, Statement
+from engine.incidents.postmortem.escaping import markdown
+from engine.incidents.postmortem.template import MARKDOWN
+from engine.llm.model import short_name
+from engine.llm.request import Written
+
+
+def rewritten(answer: Answer, written: Written) -> Answer:
+    """Return ``answer`` with the LLM's text between the built-in first line and the sections."""
+    ours = first_line(answer)
+    told = [Statement(it.text, it.evidence) for it in written.sentences]
+    lead = (*answer.lead[:1], *(it for it in told if it.text != ours))
+    parts = answer.parts
+    if written.line:
+        parts = (Part("The line", (Statement(f"line {written.line}: {written.quote}"),)),)
+    return Answer(lead, parts, signature(written), written.marks)
+
+
+def first_line(answer: Answer) -> str:
+    """Return the answer's first line, which is kept even if an LLM writes the rest."""
+    return answer.lead[0].text if answer.lead else ""
+
+
+def signature(written: Written) -> str:
+    """Return the line that names the LLM that wrote the text and its cost."""
+    cost = f"{written.cost_usd:.4f} dollars" if written.cost_usd else "free"
+    return f"written by {short_name(written.model)}, {cost}; --no-model gives our own words"
+
+
+def with_story(written: Written) -> str:
+    """Return the Markdown postmortem template with the LLM's narrative below the summary."""
+    said = " ".join(f"{it.text} ({', '.join(it.evidence)})" for it in written.sentences)
+    drafted = f"Drafted by {short_name(written.model)} from the evidence in brackets; read it before you pass it on."
+    story = "\n\n".join([markdown(said), *map(markdown, written.marks), f"*{markdown(drafted)}*"])
+    return MARKDOWN.replace("$account", f"$account\n\n## Story\n\n{story.replace('$', '$$')}")

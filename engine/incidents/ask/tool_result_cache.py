@@ -1,0 +1,64 @@
+"""Cache of the external tool results sent to an LLM, so that the user can open them as evidence.
+
+The cache is in the user's cache directory rather than the data directory, because the user who asks
+may not be the one who runs the engine.
+"""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from hashlib import sha256
+from pathlib import Path
+
+import msgspec
+import platformdirs
+
+from engine.core.codec import Malformed
+from engine.core.io.files import PRIVATE, replace_file
+from engine.llm.mcp.tool_results import Told
+
+MOST_KEPT = 64
+"""Maximum number of cached results per ledger. The oldest are dropped."""
+
+
+class Kept(msgspec.Struct, frozen=True, array_like=True):
+    """A cached tool result and its evidence id."""
+
+    id: str
+    told: Told
+
+
+def keep(ledger: Path, answers: Sequence[Kept]) -> None:
+    """Add tool results to the cache of ``ledger``.
+
+    Write errors, such as a full disk, are ignored; the results then cannot be opened later.
+    """
+    path = answers_of(ledger)
+    with suppress(OSError):
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        known = [*_read(path), *answers][-MOST_KEPT:]
+        replace_file(path, msgspec.json.encode(known), mode=PRIVATE)
+
+
+def kept(ledger: Path, name: str) -> Told:
+    """Return the cached tool result with the evidence id ``name``.
+
+    Raises:
+        Malformed: The result is no longer cached.
+    """
+    for it in reversed(_read(answers_of(ledger))):
+        if it.id == name:
+            return it.told
+    raise Malformed(f"{name} is not kept any more; ask anew: main.py mcp ask")
+
+
+def answers_of(ledger: Path) -> Path:
+    """Return the path of the tool result cache for ``ledger``."""
+    name = sha256(str(ledger.resolve()).encode()).hexdigest()[:24]
+    return platformdirs.user_cache_path("incident-commander") / "told" / f"{name}.json"
+
+
+def _read(path: Path) -> list[Kept]:
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=list[Kept])
+    except (OSError, msgspec.DecodeError):
+        return []

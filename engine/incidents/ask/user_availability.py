@@ -1,0 +1,165 @@
+"""User-facing outages and the incidents that may have caused them. No I/O."""
+
+from collections.abc import Iterable, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest
+from engine.core.types import ServiceName
+from engine.incidents.postmortem.impact import Bad
+from engine.incidents.postmortem.probe_evidence import ProbeEvidence
+from engine.notify.summary.impact import CALM_MS, LEAST_PERMILLE, MOST_GAP_MS, failing_now
+from engine.stream.past_incidents import PastIncident
+from engine.stream.state import LinkRow, ScreenState
+
+FOREVER_MS = 1 << 62
+FRESH_MS = 60_000
+"""Maximum age of a state snapshot that still counts as current."""
+
+
+class Served(msgspec.Struct, frozen=True):
+    """The periods in which user requests failed, and the periods that were measured."""
+
+    bad: tuple[Bad, ...] = ()
+    """Start and end of each outage, oldest first. The end is 0 if the outage is ongoing."""
+    measured: tuple[Bad, ...] = ()
+    """Start and end of each period for which measurements exist."""
+
+    def knows(self, row: PastIncident, now_ms: int) -> bool:
+        """Check whether failures were measured during ``row``, or measurements cover all of it."""
+        until_ms = row.closed_ms or now_ms
+        unmeasured_ms = until_ms - row.opened_ms - self.measured_ms(row.opened_ms, until_ms)
+        is_covered = _meet(self.measured, row, now_ms) and unmeasured_ms <= MOST_GAP_MS
+        return is_covered or _meet(self.bad, row, now_ms)
+
+    def measured_ms(self, since_ms: int, until_ms: int) -> int:
+        """Return how much of the period from ``since_ms`` to ``until_ms`` has measurements."""
+        return sum(
+            max(0, min(until_ms, ended_ms or until_ms) - max(since_ms, began_ms))
+            for began_ms, ended_ms in self.measured
+        )
+
+    def with_probes(self, incidents: Sequence[tuple[PastIncident, ProbeEvidence]]) -> "Served":
+        """Return a copy that includes the probe results recorded in the ledger for ``incidents``."""
+        spans = (bad for _, probes in incidents for bad in probes.bad)
+        covered = ((it.opened_ms, it.closed_ms) for it, probes in incidents if probes.is_complete)
+        new = [
+            it
+            for it in spans
+            if not any(
+                began <= it[1] and it[0] <= (ended or FOREVER_MS) for began, ended in self.bad
+            )
+        ]
+        return Served(_merged((*self.bad, *new)), _merged((*self.measured, *new, *covered)))
+
+    def within(self, since_ms: int, until_ms: int) -> "Served":
+        """Return a copy limited to a time range. An ``until_ms`` of 0 means no upper limit."""
+        end_ms = until_ms or FOREVER_MS
+
+        def cut(spans: Iterable[Bad]) -> tuple[Bad, ...]:
+            return tuple(
+                (max(began_ms, since_ms), ended_ms if 0 < ended_ms <= end_ms else until_ms)
+                for began_ms, ended_ms in spans
+                if began_ms < end_ms and (ended_ms or FOREVER_MS) > since_ms
+            )
+
+        return Served(cut(self.bad), cut(self.measured))
+
+
+def _merged(spans: Iterable[Bad]) -> tuple[Bad, ...]:
+    """Return ``spans`` in order, with overlapping ones joined."""
+    found: list[Bad] = []
+    for began_ms, ended_ms in sorted(spans):
+        if found and began_ms <= (found[-1][1] or FOREVER_MS):
+            found[-1] = (found[-1][0], ended_ms and found[-1][1] and max(ended_ms, found[-1][1]))
+        else:
+            found.append((began_ms, ended_ms))
+    return tuple(found)
+
+
+def served_in(states: Iterable[ScreenState], now_ms: int) -> Served:
+    """Compute user-facing availability from state snapshots, given oldest first.
+
+    An outage counts as ongoing if it reaches the last snapshot and that snapshot is recent.
+    """
+    bad: list[Bad] = []
+    measured: list[Bad] = []
+    last_ms = 0
+    for state in states:
+        permille = failing_now(state)
+        if permille is None:
+            continue
+        at_ms = state.at_ms
+        goes_on = 0 <= at_ms - last_ms <= MOST_GAP_MS
+        measured[-1:] = [(measured[-1][0], at_ms)] if goes_on else [*measured[-1:], (at_ms, at_ms)]
+        if permille >= LEAST_PERMILLE:
+            is_same = bool(bad) and at_ms - bad[-1][1] < CALM_MS
+            bad[-1:] = [(bad[-1][0], at_ms)] if is_same else [*bad[-1:], (at_ms, at_ms)]
+        last_ms = at_ms
+    if bad and last_ms - bad[-1][1] < MOST_GAP_MS and now_ms - last_ms < FRESH_MS:
+        bad[-1] = (bad[-1][0], 0)
+    return Served(tuple(bad), tuple(measured))
+
+
+def with_links(fleet: Manifest, links: Iterable[LinkRow]) -> Manifest:
+    """Return ``fleet`` with the observed service calls added to its initial call graph."""
+    known = {(it.caller, it.callee) for it in fleet.call}
+    seen = [
+        CallSpec(it.caller, ServiceName(it.callee))
+        for it in links
+        if (it.caller, it.callee) not in known and fleet.spec(it.callee) is not None
+    ]
+    return replace(fleet, call=(*fleet.call, *seen)) if seen else fleet
+
+
+def fronts(fleet: Manifest) -> set[str]:
+    """Return the services that users call directly."""
+    asked = {it.callee for it in fleet.call if fleet.spec(it.caller) is None}
+    return asked | {it.service for it in fleet.promises if it.service}
+
+
+def beneath(fleet: Manifest, services: Iterable[str]) -> set[str]:
+    """Return the direct and indirect dependencies of ``services``."""
+    tops = set(services)
+    return {it.name for it in fleet.service if not tops.isdisjoint(fleet.callers_of(it.name))}
+
+
+def felt_by_users(
+    rows: Sequence[PastIncident], served: Served, fleet: Manifest, now_ms: int
+) -> frozenset[str]:
+    """Return the keys of the incidents that affected users, or may have if nothing was measured."""
+    first = fronts(fleet)
+    serving = first | beneath(fleet, first) if first else {it.name for it in fleet.service}
+    outside = {it.caller for it in fleet.call if fleet.spec(it.caller) is None}
+
+    def felt(row: PastIncident) -> bool:
+        if not outside.isdisjoint(row.services):
+            return True  # The incident was detected on user requests.
+        spec = fleet.spec(row.service)
+        if spec is not None and (spec.job or row.service not in serving):
+            return False
+        return _meet(served.bad, row, now_ms) or not served.knows(row, now_ms)
+
+    return frozenset(row.key for row in rows if felt(row))
+
+
+def _meet(spans: Iterable[Bad], row: PastIncident, now_ms: int) -> bool:
+    """Check whether any of ``spans`` overlaps the incident ``row`` in time."""
+    ends_ms = row.closed_ms or now_ms
+    return any(
+        began <= ends_ms and (ended or FOREVER_MS) >= row.opened_ms for began, ended in spans
+    )
+
+
+def to_blame(bad: Bad, rows: Iterable[PastIncident], now_ms: int) -> PastIncident | None:
+    """Return the incident that best explains the outage ``bad``, or None.
+
+    Incidents with a known cause are preferred, then the one with the longest overlap.
+    """
+
+    def shared_ms(row: PastIncident) -> int:
+        return min(bad[1] or now_ms, row.closed_ms or now_ms) - max(bad[0], row.opened_ms)
+
+    found = [it for it in rows if shared_ms(it) >= 0]
+    return max(found, key=lambda it: (it.is_sure, not it.is_vague, shared_ms(it)), default=None)

@@ -1,0 +1,114 @@
+"""Parsing of Docker and Kubernetes events into container starts and failures. No I/O."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+import msgspec
+
+from engine.core.codec import Malformed
+from engine.incidents.backtest.past_alerts import STARTED
+from engine.telemetry.adapters.log_prefixes import seconds_of
+from engine.telemetry.context import Change
+from engine.telemetry.records import LogRecord
+from engine.telemetry.service_names import ServiceNames
+
+__all__ = ["Events", "of_docker", "of_kubernetes"]
+
+
+class Events(NamedTuple):
+    """The container starts and failures from an orchestrator, in the order reported."""
+
+    starts: list[Change]
+    troubles: list[LogRecord]
+    """The failures, converted to log records of the service."""
+    first_s: float | None
+    """Time of the oldest retained event of any container."""
+
+
+class _Actor(msgspec.Struct):
+    attributes: dict[str, str] = msgspec.field(default_factory=dict, name="Attributes")
+
+
+class _OfDocker(msgspec.Struct):
+    time: float
+    action: str = msgspec.field(default="", name="Action")
+    actor: _Actor = msgspec.field(default_factory=_Actor, name="Actor")
+
+
+class _Object(msgspec.Struct):
+    kind: str = ""
+    name: str = ""
+
+
+class _OfKubernetes(msgspec.Struct, rename="camel"):
+    involved_object: _Object = msgspec.field(default_factory=_Object)
+    type: str = ""
+    reason: str = ""
+    message: str = ""
+    last_timestamp: str | None = None
+    event_time: str | None = None
+
+
+class _List(msgspec.Struct):
+    items: list[_OfKubernetes] = []
+
+
+def of_docker(text: str, names: ServiceNames) -> Events:
+    """Parse the output of ``docker events --format '{{json .}}'``, skipping invalid lines."""
+    starts, troubles, times = list[Change](), list[LogRecord](), list[float]()
+    for line in text.splitlines():
+        try:
+            event = msgspec.json.decode(line, type=_OfDocker)
+        except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
+            continue
+        times.append(event.time)
+        said = event.actor.attributes
+        service = _named((said.get("com.docker.compose.service", ""), said.get("name", "")), names)
+        trouble = _trouble(event.action, said.get("exitCode", ""))
+        if service and event.action == "start":
+            starts.append(Change(event.time, STARTED, "", service))
+        elif service and trouble:
+            troubles.append(LogRecord(event.time, service, "error", trouble))
+    return Events(starts, troubles, min(times, default=None))
+
+
+def _trouble(action: str, exit_code: str) -> str:
+    match action:
+        case "oom":
+            return "the container ran out of memory"
+        case "health_status: unhealthy":
+            return "the container is unhealthy"
+        # Exit code 143 means that the container was stopped on request (SIGTERM).
+        case "die" if exit_code not in ("", "0", "143"):
+            return f"the container ended with exit code {exit_code}"
+        case _:
+            return ""
+
+
+def of_kubernetes(text: str, names: ServiceNames) -> Events:
+    """Parse the output of ``kubectl get events --output=json``.
+
+    Raises:
+        Malformed: The text is not a list of events.
+    """
+    try:
+        found = msgspec.json.decode(text, type=_List)
+    except (msgspec.DecodeError, UnicodeEncodeError, RecursionError) as error:
+        raise Malformed(f"kubectl prints what is no list of events: {error}") from None
+    starts, troubles, times = list[Change](), list[LogRecord](), list[float]()
+    for event in found.items:
+        at_s = seconds_of(event.last_timestamp or event.event_time)
+        if at_s is None:
+            continue
+        times.append(at_s)
+        service = _named((event.involved_object.name,), names)
+        if service and event.type == "Warning":
+            body = f"{event.reason}: {event.message}"
+            troubles.append(LogRecord(at_s, service, "error", body))
+        elif service and event.reason == "Started":
+            starts.append(Change(at_s, STARTED, "", service))
+    return Events(starts, troubles, min(times, default=None))
+
+
+def _named(texts: Iterable[str], names: ServiceNames) -> str:
+    return next(filter(None, (names.match_place(it) for it in texts if it)), None) or ""

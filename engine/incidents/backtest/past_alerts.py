@@ -1,0 +1,101 @@
+"""The real alerts, pages and service starts during a backtest's time range. No I/O."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from engine.config.discovery.prometheus_metrics import LABELS
+from engine.incidents.backtest.responses import Series
+from engine.telemetry.context import Change
+from engine.telemetry.service_names import ServiceNames
+
+__all__ = ["STARTED", "Firing", "Telling", "alerts_of", "firings", "starts_of"]
+
+NO_TROUBLE = frozenset({"info", "none", "debug"})
+"""Severities of alerts that do not indicate a failure, such as a dead man's switch."""
+APART_S = 600.0
+"""An alert has ended after a gap longer than this. A shorter gap counts as flapping."""
+MOST = 20_000
+
+
+STARTED = "start"
+"""The change kind for a service restart without a new release."""
+
+
+class Telling(NamedTuple):
+    """A real alert or page, with its start and end time."""
+
+    name: str
+    service: str
+    """The affected service, or empty if the alert names no known service."""
+    from_s: float
+    to_s: float
+    is_page: bool = False
+    """True for a page from a user-supplied table, false for a Prometheus alert."""
+
+
+class Firing(NamedTuple):
+    """An alert and the steps of one time chunk at which it was firing."""
+
+    name: str
+    service: str
+    at_s: tuple[float, ...]
+
+
+def firings(found: Iterable[Series], names: ServiceNames, label: str) -> list[Firing]:
+    """Return the firing alerts in a query response, except informational ones."""
+    fired = []
+    for series in found:
+        labels = series.metric
+        if (
+            labels.get("severity", "").lower() in NO_TROUBLE
+            or labels.get("alertname") == "Watchdog"
+        ):
+            continue
+        service = _service(labels, names, label)
+        times = tuple(at_s for at_s, _ in series.values)
+        fired.append(Firing(labels.get("alertname", "an alert"), service, times))
+    return fired
+
+
+def _service(labels: Mapping[str, str], names: ServiceNames, label: str) -> str:
+    said = (names.match(labels.get(key, "")) for key in (label, *LABELS) if labels.get(key))
+    return next(filter(None, said), "")
+
+
+def alerts_of(fired: Iterable[Firing], step_s: float) -> tuple[list[Telling], int]:
+    """Merge firings into alerts, sorted by start time.
+
+    Return the newest ``MOST`` alerts and the number of older ones dropped.
+    """
+    times: dict[tuple[str, str], set[float]] = defaultdict(set)
+    for it in fired:
+        times[it.name, it.service].update(it.at_s)
+    told = []
+    for (name, service), at_s in times.items():
+        for from_s, to_s in _runs(sorted(at_s), max(APART_S, 2 * step_s)):
+            told.append(Telling(name, service, from_s, to_s))
+    told.sort(key=lambda it: it.from_s)
+    return told[-MOST:], max(0, len(told) - MOST)
+
+
+def _runs(times: Sequence[float], apart_s: float) -> Iterable[tuple[float, float]]:
+    """Yield the time ranges in ``times`` that have no gap longer than ``apart_s``."""
+    from_s = last_s = times[0] if times else 0.0
+    for at_s in times[1:]:
+        if at_s - last_s > apart_s:
+            yield from_s, last_s
+            from_s = at_s
+        last_s = at_s
+    if times:
+        yield from_s, last_s
+
+
+def starts_of(found: Iterable[Series], label: str) -> list[Change]:
+    """Return the service starts found in process start time metrics. Their initiator is unknown."""
+    starts = {
+        (round(float(text)), series.metric.get(label, ""))
+        for series in found
+        for _, text in series.values
+    }
+    return [Change(at_s, STARTED, "", service) for at_s, service in sorted(starts)]

@@ -1,0 +1,286 @@
+"""Rate-limited download of historical metrics from Prometheus, one query at a time.
+
+The same queries work with any server that implements the Prometheus HTTP API. A query that is too
+large is split in half. One that still fails is skipped and reported.
+"""
+
+import asyncio
+import time
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
+
+import aiohttp
+
+from engine.core.codec import Malformed
+from engine.core.io.bounded_json import TooMuch
+from engine.incidents.backtest import query_plan as questions
+from engine.incidents.backtest.query_plan import Asked, Plan, Stretch, halves
+from engine.incidents.backtest.response_cache import IN_HALVES, LEFT_OUT, MOST_ANSWER_BYTES, Kept
+from engine.incidents.backtest.responses import Series, names_in, objection_in, series_in
+from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, requires_tenant
+from engine.telemetry.adapters.prometheus_settings import Server
+
+__all__ = ["Past", "gather"]
+
+LEAST_PAUSE_S = 0.2
+"""Minimum pause between queries, for at most five per second.
+
+The pause is also at least as long as the previous query took.
+"""
+TIMEOUT_S = 120.0
+BUSY = frozenset({429, 502})
+TOO_MUCH = frozenset({413, 422, 503, 504})
+"""HTTP statuses for a query that is too large: too long, not executable, or timed out."""
+LOGIN = frozenset({301, 302, 303, 307, 308, 401, 403})
+WAITS_S = (2.0, 10.0, 30.0)
+LONGEST_WAIT_S = 60.0
+
+
+_BEHIND = (
+    "perhaps it is behind a login, or reached by https; --token-file names a file with a token"
+)
+
+
+class _TooMuch(Malformed):
+    """The server could not answer the query, but might answer a smaller one."""
+
+
+class Past(NamedTuple):
+    """Description of a completed download: the query plan, time range, services and call graph."""
+
+    plan: Plan
+    span: Stretch
+    sample_s: float
+    """The scrape interval of the metrics, in seconds."""
+    services: tuple[str, ...]
+    calls: tuple[tuple[str, str], ...]
+    unanswered: tuple[str, ...]
+    """The queries that failed for at least part of the time range."""
+
+
+Told = Callable[[int, int, float], None]
+"""Progress callback.
+
+Its arguments are the completed queries, the total queries and the estimated seconds left.
+"""
+
+
+class _Answer(NamedTuple):
+    status: int
+    body: bytes = b""
+    after_s: float = 0.0
+    """The ``Retry-After`` delay in seconds, or 0 if the server sent none."""
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a retry may succeed.
+
+        A 503 with an error message is about the query. Without one, the server is starting.
+        """
+        return self.status in BUSY or (self.status == 503 and not objection_in(self.body))
+
+
+class _Asking:
+    """HTTP client for one Prometheus server, with pauses between queries and retries."""
+
+    def __init__(self, server: Server, session: aiohttp.ClientSession) -> None:
+        self._url = server.url.rstrip("/")
+        self._session = session
+        self._free_s = 0.0
+        self._has_answered = False
+
+    async def ask(self, path: str, data: Mapping[str, str | int]) -> bytes:
+        """Send one API request and return the response body, retrying while the server is busy.
+
+        Raises:
+            _TooMuch: The query is too large to be answered at once.
+            Malformed: The request was rejected, or the server is unreachable.
+        """
+        answer = _Answer(429)
+        for wait_s in (*WAITS_S, None):
+            await asyncio.sleep(max(0.0, self._free_s - time.monotonic()))
+            began_s = time.monotonic()
+            try:
+                answer = await self._once(path, data)
+                self._has_answered = True
+            except TimeoutError:
+                raise _TooMuch(f"{self._url}: no answer within {TIMEOUT_S:.0f} s") from None
+            except (aiohttp.ClientError, OSError) as error:
+                # Retry only if the server has responded before, since it may be restarting.
+                if wait_s is None or not self._has_answered:
+                    raise Malformed(
+                        f"{self._url}: {error}; does Prometheus listen there?"
+                    ) from None
+                answer = _Answer(429)
+            finally:
+                ended_s = time.monotonic()
+                self._free_s = ended_s + max(LEAST_PAUSE_S, ended_s - began_s)
+            if answer.status == 200:
+                return answer.body
+            if not answer.is_busy or wait_s is None:
+                break
+            await asyncio.sleep(min(LONGEST_WAIT_S, answer.after_s or wait_s))
+        if requires_tenant(answer.body):
+            raise Malformed(
+                f"{self._url} requires a tenant (X-Scope-OrgID). Name it with --tenant."
+            )
+        if answer.status in LOGIN:
+            raise Malformed(f"{self._url} does not answer (status {answer.status}): {_BEHIND}")
+        if answer.status in REFUSALS:
+            raise Malformed(f"{self._url} refuses us: {REFUSALS[answer.status]}")
+        why = f"{self._url}: {objection_in(answer.body) or f'status {answer.status}'}"
+        is_too_much = answer.status in TOO_MUCH and not answer.is_busy
+        raise _TooMuch(why) if is_too_much else Malformed(why)
+
+    async def _once(self, path: str, data: Mapping[str, str | int]) -> _Answer:
+        url = f"{self._url}/api/v1/{path}"
+        # The label endpoint supports only GET.
+        asked = (
+            self._session.get(url, params=data, allow_redirects=False)
+            if path.startswith("label/")
+            else self._session.post(url, data=dict(data), allow_redirects=False)
+        )
+        async with asked as response:
+            body = bytearray()
+            async for chunk in response.content.iter_any():
+                body += chunk
+                if len(body) > MOST_ANSWER_BYTES:
+                    raise _TooMuch(f"{url}: more than {MOST_ANSWER_BYTES >> 20} MiB")
+            after = response.headers.get("Retry-After", "")
+            return _Answer(response.status, bytes(body), float(after) if after.isdecimal() else 0.0)
+
+    async def at(self, promql: str, at_s: int) -> list[Series]:
+        """Run an instant query at ``at_s`` and return the series with their labels."""
+        return series_in(await self.ask("query", {"query": promql, "time": at_s}))
+
+    async def over(self, promql: str, stretch: Stretch, step_s: int) -> bytes:
+        """Run a range query for a time chunk and return the response body."""
+        span = {"start": stretch.from_s, "end": stretch.to_s, "step": step_s}
+        return await self.ask("query_range", {"query": promql, **span})
+
+
+async def gather(server: Server, span: Stretch, label: str, kept: Kept, told: Told) -> Past:
+    """Download the metrics for ``span`` into the cache ``kept`` and describe what was fetched.
+
+    Raises:
+        Malformed: The server is unusable or has no data in that time range.
+    """
+    timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
+    async with aiohttp.ClientSession(timeout=timeout, headers=headers_of(server)) as session:
+        asking = _Asking(server, session)
+        within = {"start": span.from_s, "end": span.to_s}
+        first = await asking.ask("label/__name__/values", within)
+        try:
+            there = names_in(first)
+        except Malformed:
+            raise Malformed(f"{server.url} does not answer as Prometheus does: {_BEHIND}") from None
+        names = questions.worth_asking(there)[: questions.MOST_LOOKED_AT]
+        if not there:
+            raise Malformed(f"{server.url} has no samples since then; --since 90d looks further")
+        if not names:
+            raise Malformed(
+                f"{server.url} has only metrics of runtimes and of monitoring itself; "
+                "name the server that watches your services"
+            )
+        span, sample_s = await _reach(asking, names, span)
+        looked, unlooked = await _look(asking, names, label, span.to_s)
+        plan = questions.plan(names, looked, span, sample_s, label)
+        plan = plan._replace(beside=questions.beside(there, plan.label, plan.step_s))
+        known, unanswered = await _fetch(asking, plan, kept, told)
+        services = tuple(sorted(known))
+        calls = set[tuple[str, str]]()
+        for promql, caller, callee in questions.calls_queries(there):
+            try:
+                found = [it.metric for it in await asking.at(promql, span.to_s)]
+            except (_TooMuch, TooMuch):
+                unanswered["who calls whom"] = None
+                continue
+            calls |= {(it.get(caller, ""), it.get(callee, "")) for it in found}
+        own = sorted((a, b) for a, b in calls if a != b and {a, b} <= known)
+        return Past(plan, span, sample_s, services, tuple(own), (*unlooked, *unanswered))
+
+
+async def _look(
+    asking: _Asking, names: list[str], label: str, at_s: int
+) -> tuple[list[dict[str, str]], list[str]]:
+    """Return the label sets of the metrics ``names``, and the metrics too large to query."""
+    try:
+        found = await asking.at(questions.look_query(names, label), at_s)
+        return [it.metric for it in found], []
+    except (_TooMuch, TooMuch):
+        if len(names) == 1:
+            return [], names
+    middle = len(names) // 2
+    first = await _look(asking, names[:middle], label, at_s)
+    second = await _look(asking, names[middle:], label, at_s)
+    return first[0] + second[0], first[1] + second[1]
+
+
+async def _reach(asking: _Asking, names: list[str], span: Stretch) -> tuple[Stretch, float]:
+    """Return the time range that has samples, and the scrape interval in seconds."""
+    step_s = max(3_600, (span.to_s - span.from_s) // questions.MOST_POINTS)
+    # Align the steps to the end of the range, so that the newest samples are included.
+    from_s = span.to_s - (span.to_s - span.from_s) // step_s * step_s
+    hours = await _hours(asking, questions.pulse_query(names), Stretch(from_s, span.to_s), step_s)
+    if not hours:
+        raise Malformed("there are no samples since then; --since 90d looks further back")
+    counts = sorted(float(text) for _, text in hours)
+    first_s, last_s = round(hours[0][0]) - 3_600, round(hours[-1][0])
+    return Stretch(max(span.from_s, first_s), last_s), 3_600 / max(1.0, counts[len(counts) // 2])
+
+
+async def _hours(
+    asking: _Asking, promql: str, stretch: Stretch, step_s: int
+) -> list[tuple[float, str]]:
+    """Fetch the values of a single series, splitting the range if the server rejects it.
+
+    Some servers limit a query to one month.
+    """
+    try:
+        body = await asking.over(promql, stretch, step_s)
+        return [value for series in series_in(body) for value in series.values]
+    except (_TooMuch, TooMuch):
+        parts = halves(stretch, step_s)
+        if parts is None:
+            raise
+    return [value for part in parts for value in await _hours(asking, promql, part, step_s)]
+
+
+async def _fetch(
+    asking: _Asking, plan: Plan, kept: Kept, told: Told
+) -> tuple[set[str], dict[str, None]]:
+    """Fetch all responses that are not cached. Return the services found and the failed queries."""
+    known, unanswered = set[str](), dict[str, None]()
+    left = [(it, stretch) for stretch in plan.stretches for it in (*plan.queries, *plan.beside)]
+    total, asked_for, took_s = len(left), 0, 0.0
+    for done, (asked, stretch) in enumerate(left, 1):
+        is_new, began_s = kept.get(asked, stretch, plan.step_s) is None, time.monotonic()
+        if not await _have(asking, asked, stretch, plan.step_s, kept):
+            unanswered[asked.metric] = None
+        if is_new:
+            asked_for += 1
+            took_s += time.monotonic() - began_s
+        if asked in plan.queries:
+            for found in kept.series(asked, stretch, plan.step_s):
+                known |= {it.metric.get(plan.label, "") for it in found}
+        told(done, total, took_s / max(1, asked_for) * (total - done))
+    return known - {""}, unanswered
+
+
+async def _have(asking: _Asking, asked: Asked, stretch: Stretch, step_s: int, kept: Kept) -> bool:
+    """Fetch a response unless it is cached, and return whether the whole time chunk was answered."""
+    body = kept.get(asked, stretch, step_s)
+    # Retry a query that failed in an earlier backtest.
+    if body in (None, LEFT_OUT):
+        try:
+            body = await asking.over(asked.promql, stretch, step_s)
+            series_in(body)
+        except (_TooMuch, TooMuch):
+            body = IN_HALVES if halves(stretch, step_s) else LEFT_OUT
+        kept.put(asked, stretch, step_s, body)
+    if body == IN_HALVES:
+        found = [
+            await _have(asking, asked, it, step_s, kept) for it in halves(stretch, step_s) or ()
+        ]
+        return all(found)
+    return body != LEFT_OUT

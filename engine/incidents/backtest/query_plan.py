@@ -1,0 +1,323 @@
+"""Planning of the backtest's Prometheus queries: metrics, PromQL and time chunks. No I/O.
+
+One label identifies the service, and each metric is fetched as one series per service. Counters are
+fetched as a rate per second, timers as a mean, and all other metrics unchanged.
+"""
+
+import math
+import re
+from bisect import bisect_right
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate
+from typing import NamedTuple
+
+from engine.analysis.diagnosis.families import Measure, family
+from engine.config.discovery.prometheus_metrics import LABELS, that_count_calls
+from engine.core.codec import Malformed
+
+__all__ = [
+    "ALERTS",
+    "STARTS",
+    "Asked",
+    "Plan",
+    "Stretch",
+    "beside",
+    "calls_queries",
+    "halves",
+    "look_query",
+    "plan",
+    "pulse_query",
+    "worth_asking",
+]
+
+STATUS = (
+    "code", "status", "status_code", "http_status_code", "http_response_status_code", "response_code",
+)  # fmt: skip
+"""Labels that hold an HTTP response status."""
+PEERS = (
+    "peer", "peer_service", "server", "callee", "upstream", "destination_service", "destination_workload",
+    "destination_canonical_service", "server_address", "target_service",
+)  # fmt: skip
+"""Labels that hold the name of the called service."""
+MOST_LOOKED_AT = 200
+"""Maximum number of metrics, most relevant first, whose labels are inspected."""
+MOST_QUERIES = 30
+MOST_SERIES = 1_000
+MOST_VALUES = 45_000_000
+"""Maximum number of samples over all series.
+
+1,000 series of 30 days at one sample per minute take ten minutes to analyze on two cores.
+"""
+MOST_OF_STRETCH = 2_000_000
+"""Maximum number of samples in one time chunk, which is held in memory as a whole."""
+MOST_POINTS = 10_000
+"""Maximum number of points per series in one query. Prometheus rejects more than 11,000."""
+LEAST_STEPS = 60
+"""A time chunk with fewer steps is not split again. If its query fails, the chunk is skipped."""
+STEPS_S = (60, 120, 300, 600, 900, 1_800, 3_600)
+STRETCHES_S = tuple(int(3_600 * hours) for hours in (168, 96, 48, 24, 12, 6, 3, 1))
+_OVER = "[over]"
+_NAME = re.compile(r"[A-Za-z_:][A-Za-z0-9_:]*", re.ASCII)
+_INSIDE = re.compile(
+    r"^(?:ALERTS|scrape_|prometheus_|alertmanager_|promhttp_|net_conntrack_|go_|python_|nodejs_|otelcol_|kube_)"
+    r"|(?:_bucket|_created|_info|_timestamp|_timestamp_seconds|_time_seconds|_max_fds|_boot_time)$"
+)
+"""Matches metrics of language runtimes, of the monitoring stack, and others that do not change when a service fails."""
+_ORDER = (
+    Measure.FAILURES,
+    Measure.AVAILABILITY,
+    Measure.LATENCY,
+    Measure.RESOURCE,
+    Measure.TRAFFIC,
+    Measure.ACTIVITY,
+    Measure.UNKNOWN,
+)
+
+
+ALERTS, STARTS = "ALERTS", "started"
+_STARTS = ("process_start_time_seconds", "container_start_time_seconds")
+_CALLS = (
+    ("traces_service_graph_request_total", "client", "server"),
+    ("istio_requests_total", "source_canonical_service", "destination_canonical_service"),
+    ("istio_requests_total", "source_workload", "destination_workload"),
+)
+"""Metrics that identify both ends of a call, each with its caller and callee labels."""
+
+
+class Asked(NamedTuple):
+    """A PromQL query and the metric name under which its results are reported."""
+
+    metric: str
+    promql: str
+    is_rate: bool = False
+    """Whether the values are per-second rates of a counter."""
+    peer: str = ""
+    """The label of the called service, if the series are also split by callee."""
+
+    @property
+    def of_service(self) -> str:
+        """The PromQL with one series per service, without the split by callee."""
+        return self.promql.replace(f", {self.peer})", ")") if self.peer else self.promql
+
+
+class Stretch(NamedTuple):
+    """A time range whose samples are fetched and analyzed together."""
+
+    from_s: int
+    to_s: int
+    """Time of the last sample, inclusive."""
+
+
+def halves(stretch: Stretch, step_s: int) -> tuple[Stretch, Stretch] | None:
+    """Split a time chunk that is too large for one query, or return None if it is too short."""
+    steps = (stretch.to_s - stretch.from_s) // step_s
+    if steps < LEAST_STEPS:
+        return None
+    middle_s = stretch.from_s + steps // 2 * step_s
+    return Stretch(stretch.from_s, middle_s), Stretch(middle_s + step_s, stretch.to_s)
+
+
+class Plan(NamedTuple):
+    """All the queries of a backtest, with their step and time chunks."""
+
+    label: str
+    """The label that identifies the service."""
+    queries: tuple[Asked, ...]
+    step_s: int
+    stretches: tuple[Stretch, ...]
+    left_out: int
+    """Number of candidate metrics omitted because of the limits."""
+    beside: tuple[Asked, ...] = ()
+    """Additional queries for firing alerts and service start times."""
+
+
+def worth_asking(names: Iterable[str]) -> list[str]:
+    """Return the metric names that may indicate a failure, most relevant first."""
+    known = [it for it in names if _NAME.fullmatch(it) and not _INSIDE.search(it)]
+    calls = that_count_calls(known)
+    return sorted(known, key=lambda it: (it not in calls, it != "up", _place(it), it))
+
+
+def _place(name: str) -> int:
+    return _ORDER.index(family(name).measure)
+
+
+def pulse_query(names: Sequence[str]) -> str:
+    """Return a query for the number of samples per hour, using a metric with few series."""
+    name = "up" if "up" in names else names[0]
+    return f"max(count_over_time({name}{_range(3_600)}))"
+
+
+def look_query(names: Sequence[str], also: str = "") -> str:
+    """Return a query that counts the series of the given metrics by their label values."""
+    labels = ", ".join(
+        dict.fromkeys(["__name__", *([also] if also else []), *LABELS, *STATUS, *PEERS])
+    )
+    return f'count by ({labels}) (last_over_time({{__name__=~"{"|".join(names)}"}}[1h]))'
+
+
+def calls_queries(names: Sequence[str]) -> list[tuple[str, str, str]]:
+    """Return the queries for the call graph, each with its caller and callee labels."""
+    return [
+        (f"count by ({caller}, {callee}) (last_over_time({name}[1h]))", caller, callee)
+        for name, caller, callee in _CALLS
+        if name in names
+    ]
+
+
+def plan(
+    names: Sequence[str],
+    looked: Iterable[Mapping[str, str]],
+    span: Stretch,
+    sample_s: float,
+    label: str = "",
+) -> Plan:
+    """Plan the queries from the label sets in ``looked`` and the scrape interval ``sample_s``.
+
+    Raises:
+        Malformed: No label identifies the services.
+    """
+    values: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
+    looked = list(looked)
+    for labels in looked:
+        for key, value in labels.items():
+            if value:
+                values[labels.get("__name__", "")][key].add(value)
+    label = label or _telling(values, that_count_calls(names))
+    having = [it for it in names if label in values[it]]
+    if not having:
+        raise Malformed(
+            f"no metric has the label {label!r}; --label names the one that tells your services apart"
+            if label
+            else "no label tells services apart; name it, as in --label service"
+        )
+    services = max(1, len(set[str]().union(*(values[it][label] for it in having))))
+    edges = _edges(looked, label)
+    worded = tuple(_queries(having, label, values, edges))
+    sizes = list(
+        accumulate(edges.get(it.metric, services) if it.peer else services for it in worded)
+    )
+    count = min(len(worded), max(3, min(MOST_QUERIES, bisect_right(sizes, MOST_SERIES))))
+    series = sizes[count - 1]
+    step_s = _step(series, span.to_s - span.from_s, sample_s)
+    # The range covers one step plus the preceding sample, so each increase is counted in exactly
+    # one step.
+    over = _range(step_s + sample_s)
+    return Plan(
+        label,
+        tuple(it._replace(promql=it.promql.replace(_OVER, over)) for it in worded[:count]),
+        step_s,
+        tuple(_stretches(span, step_s, series)),
+        len(worded) - count,
+    )
+
+
+def _range(seconds: float) -> str:
+    """Format a PromQL range, 1 ms short because a range includes the samples at both ends."""
+    return f"[{round(1_000 * seconds) - 1}ms]"
+
+
+def _edges(looked: Iterable[Mapping[str, str]], label: str) -> dict[str, int]:
+    """Count the distinct caller-callee pairs of each metric, keyed by its display name."""
+    found: dict[str, set[tuple[str, str]]] = defaultdict(set)
+    for labels in looked:
+        peer = next((labels[it] for it in PEERS if it != label and labels.get(it)), "")
+        if peer and labels.get(label):
+            found[_called(labels.get("__name__", ""))].add((labels[label], peer))
+    return {metric: len(pairs) for metric, pairs in found.items()}
+
+
+def _base(name: str) -> str:
+    return name.removesuffix("_sum").removesuffix("_count")
+
+
+def _called(name: str) -> str:
+    """Return a metric's display name, adding ``_duration`` to timers that lack it.
+
+    An example of such a timer is ``http_server_requests_seconds``.
+    """
+    base = _base(name)
+    if base == name or not base.endswith("_seconds") or base.endswith("_duration_seconds"):
+        return base
+    return f"{base.removesuffix('_seconds')}_duration_seconds"
+
+
+def _telling(values: Mapping[str, Mapping[str, Collection[str]]], calls: Collection[str]) -> str:
+    """Return the label that distinguishes the most services, preferring request counters."""
+    found = Counter[str]()
+    for name in [it for it in values if it in calls] or list(values):
+        for label in LABELS:
+            found[label] = max(found[label], len(values[name].get(label, ())))
+    best = max(found.values(), default=0)
+    return next((it for it in LABELS if best and found[it] == best), "")
+
+
+def _queries(
+    names: Sequence[str],
+    label: str,
+    values: Mapping[str, Mapping[str, Collection[str]]],
+    edges: Collection[str],
+) -> Iterator[Asked]:
+    """Yield all candidate queries, with ``_OVER`` as a placeholder for the range."""
+    there, calls = set(names), that_count_calls(names)[:1]
+    by, over = f"by ({label})", _OVER
+    for name in calls:
+        asked = f"sum {by} (rate({name}{over}))"
+        status = next((it for it in STATUS if it in values[name]), "")
+        if status:
+            # Fill in 0 for a service without a 5xx series, so that its first failure has a
+            # baseline.
+            failed = f'sum {by} (rate({name}{{{status}=~"5.."}}{over}))'
+            yield Asked("errors", f"{failed} or 0 * {asked}", True)
+        yield Asked("requests", asked, True)
+    for name in names:
+        base = _base(name)
+        # Split latency by callee, because one slow dependency disappears in the caller's average.
+        is_edge = _called(name) in edges and family(_called(name)).measure is Measure.LATENCY
+        peer = next((it for it in PEERS if is_edge and it != label and values[name][it]), "")
+        by = f"by ({label}, {peer})" if peer else f"by ({label})"
+        if base != name and {f"{base}_sum", f"{base}_count"} <= there:
+            if name.endswith("_sum"):
+                took = f"sum {by} (rate({name}{over}))"
+                yield Asked(
+                    _called(name), f"{took} / sum {by} (rate({base}_count{over}))", peer=peer
+                )
+        elif name.endswith("_total"):
+            if name not in calls:
+                yield Asked(name.removesuffix("_total"), f"sum {by} (rate({name}{over}))", True)
+        else:
+            yield Asked(name, f"avg {by} (last_over_time({name}{over}))", peer=peer)
+
+
+def _step(series: int, span_s: int, sample_s: float) -> int:
+    """Return the smallest step that fits the scrape interval and the total sample limit."""
+    fitting = (it for it in STEPS_S if it >= 0.9 * sample_s and series * span_s / it <= MOST_VALUES)
+    return next(fitting, STEPS_S[-1])
+
+
+def _stretches(span: Stretch, step_s: int, series: int) -> Iterator[Stretch]:
+    """Split ``span`` into chunks with fixed boundaries, so that repeated backtests get the same chunks."""
+    length_s = next(
+        (
+            it
+            for it in STRETCHES_S
+            if it // step_s <= MOST_POINTS and series * it // step_s <= MOST_OF_STRETCH
+        ),
+        STRETCHES_S[-1],
+    )
+    begin_s = span.from_s // length_s * length_s
+    for from_s in range(begin_s, span.to_s + 1, length_s):
+        first_s = max(from_s, math.ceil(span.from_s / step_s) * step_s)
+        last_s = min(from_s + length_s - step_s, span.to_s // step_s * step_s)
+        if first_s <= last_s:
+            yield Stretch(first_s, last_s)
+
+
+def beside(there: Collection[str], label: str, step_s: int) -> tuple[Asked, ...]:
+    """Return the queries for firing alerts and, if ``there`` has such a metric, start times."""
+    starts = next((it for it in _STARTS if it in there), "")
+    # Include alerts that fired between two steps, and drop labels that only distinguish replicas.
+    firing = f'last_over_time(ALERTS{{alertstate="firing"}}{_range(step_s)})'
+    alerts = Asked(ALERTS, f"count by (alertname, severity, {', '.join(LABELS)}) ({firing})")
+    return (alerts, *([Asked(STARTS, f"max by ({label}) ({starts})")] if starts else []))

@@ -1,0 +1,119 @@
+"""Size-limited parsing of responses from the Prometheus HTTP API. No I/O."""
+
+import math
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+import msgspec
+import numpy as np
+from numpy.typing import NDArray
+
+from engine.core.codec import Malformed
+from engine.core.io import bounded_json
+from engine.incidents.backtest.query_plan import Asked, Stretch
+
+__all__ = ["Grid", "Series", "names_in", "objection_in", "on_grid", "series_in"]
+
+MOST_VALUES = 6_000_000
+"""Maximum number of JSON values in a response: three for each sample that a time chunk may hold."""
+MOST_NAME = 200
+
+
+class Series(msgspec.Struct):
+    """One time series in a response to ``query_range`` or ``query``."""
+
+    metric: dict[str, str]
+    values: list[tuple[float, str]] = []
+
+
+class _Data(msgspec.Struct):
+    result: list[Series]
+
+
+class _Matrix(msgspec.Struct):
+    data: _Data
+
+
+class _Names(msgspec.Struct):
+    data: list[str]
+
+
+class _Refusal(msgspec.Struct):
+    error: str = ""
+
+
+def series_in(body: bytes) -> list[Series]:
+    """Parse the time series in a query response.
+
+    Raises:
+        Malformed: The body is not a query response, or is larger than any expected response.
+    """
+    return bounded_json.read(body, _Matrix, MOST_VALUES).data.result
+
+
+def names_in(body: bytes) -> list[str]:
+    """Parse a response that lists the values of a label.
+
+    Raises:
+        Malformed: The body is not such a list.
+    """
+    return bounded_json.read(body, _Names, MOST_VALUES).data
+
+
+def objection_in(body: bytes) -> str:
+    """Return the server's error message in a response, or an empty string."""
+    try:
+        return bounded_json.read(body, _Refusal, MOST_VALUES).error[:300]
+    except Malformed:
+        return ""
+
+
+class Grid(NamedTuple):
+    """The samples of one time chunk as a matrix, with a row per series and a column per step."""
+
+    signals: tuple[tuple[str, str], ...]
+    """The service and metric of each row."""
+    times_s: NDArray[np.float64]
+    values: NDArray[np.float64]
+    """The sample values. Missing samples are NaN."""
+
+    def columns(self) -> Iterator[tuple[float, NDArray[np.float64]]]:
+        """Yield the time of each step with the values of all series at that step."""
+        for place, at_s in enumerate(self.times_s):
+            yield float(at_s), self.values[:, place]
+
+    def end(self, steps: int) -> "Grid":
+        """Return a grid with only the last ``steps`` columns."""
+        return Grid(self.signals, self.times_s[-steps:], self.values[:, -steps:])
+
+
+def on_grid(
+    answers: Iterable[tuple[Asked, Sequence[Series]]], label: str, stretch: Stretch, step_s: int
+) -> Grid:
+    """Arrange the query results for one time chunk in a grid, skipping series without a service."""
+    times_s = np.arange(stretch.from_s, stretch.to_s + 1, step_s, dtype=np.float64)
+    places, rows = dict[tuple[str, str], int](), list[NDArray[np.float64]]()
+    for asked, found in answers:
+        for series in found:
+            peer = series.metric.get(asked.peer, "")[:MOST_NAME]
+            metric = f"{asked.metric}.to.{peer}" if peer else asked.metric
+            service = series.metric.get(label, "")
+            if not 0 < len(service) <= MOST_NAME:
+                continue
+            place = places.setdefault((service, metric), len(rows))
+            if place == len(rows):
+                rows.append(np.full(len(times_s), np.nan))
+            row = rows[place]
+            for at_s, text in series.values:
+                step, value = round((at_s - stretch.from_s) / step_s), _number(text)
+                if 0 <= step < len(row) and math.isfinite(value):
+                    row[step] = value
+    values = np.vstack(rows) if rows else np.zeros((0, len(times_s)))
+    return Grid(tuple(places), times_s, values)
+
+
+def _number(text: str) -> float:
+    try:
+        return float(text)
+    except ValueError:
+        return math.nan

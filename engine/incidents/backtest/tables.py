@@ -1,0 +1,310 @@
+"""Import of user-supplied CSV or JSON tables of releases, pages or incidents. No I/O.
+
+Exports vary in letter case, separators, rows before the header, column names and time formats. Rows
+without a time are skipped and counted.
+"""
+
+import csv
+import io
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import tzinfo
+from typing import NamedTuple
+
+from engine.core.codec import Malformed
+from engine.core.io import bounded_json
+from engine.core.io.text_encoding import encoding_of
+from engine.incidents.backtest.past_alerts import Telling
+from engine.incidents.backtest.timestamps import moment_s, order_of, zone_suffix
+from engine.telemetry.context import Change
+from engine.telemetry.service_names import ServiceNames
+
+__all__ = ["Releases", "changes_in", "pages_in", "text_of"]
+
+BEGAN = (
+    "created_at", "created_on", "created", "started_at", "started_on", "start_time", "start", "began", "opened_at",
+    "opened", "triggered_at", "triggered_on", "triggered", "deployed_at", "deployed_on", "deployed", "released_at",
+    "released_on", "published_at", "merged_at", "committed_at", "finished_at", "release_date", "start_date",
+    "timestamp", "time", "date_time", "datetime", "date", "at", "when", "t",
+)  # fmt: skip
+RELEASED = (
+    "deployed_at", "deployed_on", "deployed", "released_at", "released_on", "published_at", "published_on",
+    "published", "release_date", "started_at", "started_on", *BEGAN,
+)  # fmt: skip
+"""Column names for the time a release went live, in order of preference.
+
+In GitHub's API, ``created_at`` is only the commit date.
+"""
+ENVIRONMENT = (
+    "environment", "environment_name", "env", "deployment_environment", "stage", "target", "namespace", "cluster",
+)  # fmt: skip
+ENDED = (
+    "resolved_at",
+    "resolved_on",
+    "resolved",
+    "closed_at",
+    "closed",
+    "ended_at",
+    "end_time",
+    "end_date",
+    "end",
+)
+SERVICE = (
+    "service", "service_name", "service_summary", "component", "application", "app", "project", "deployment",
+)  # fmt: skip
+TITLE = ("title", "description", "summary", "name", "message", "incident", "alert")
+RELEASE = (
+    "release",
+    "version",
+    "tag",
+    "tag_name",
+    "ref",
+    "revision",
+    "commit",
+    "sha",
+    "image",
+    "id",
+)
+KNOWN = frozenset({*RELEASED, *ENDED, *SERVICE, *TITLE, *RELEASE})
+MOST_ROWS = 20_000
+MOST_VALUES = 2_000_000
+MOST_ABOVE = 20
+"""Maximum number of rows before the header, such as the export's name, author and date."""
+MOST_TITLE = 200
+_SIGNS = re.compile(r"[^a-z0-9]+")
+_HUMPS = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
+_OF_ZONE = re.compile(
+    r"(.+?)(?:\s*[(\[]([^()\[\]]+)[)\]]|[\s_]+((?:UTC|GMT)?[+-]\d\d?(?::?\d\d)?|[A-Z]{3,4}))",
+    re.IGNORECASE,
+)
+"""Matches a column title that includes a time zone: ``Created On (UTC)``, ``Created At (CDT -5)``."""
+_HAS_ZONE = re.compile(r"(?:Z|[+-]\d\d:?\d\d|[A-Z]{3,4})$")
+_ABBREVIATION = re.compile(r"[A-Z]{2,4}T|\w+/[\w/+-]+")
+_NOT_PRODUCTION = re.compile(
+    r"(?:^|_)(?:stag(?:e|ing)|stg|dev|develop|development|test(?:ing)?|qa|uat|sandbox|preview|review"
+    r"|integration|acceptance|(?:pre|non)_?prod(?:uction)?)\d*(?:_|$)"
+)
+_NEVER_DEPLOYED = frozenset({"skipped", "queued", "pending", "waiting", "blocked", "rejected"})
+_CLOCK_ONLY = re.compile(
+    r"\d\d?:\d\d(?::\d\d)?(?:\s*[ap]\.?m\.?)?(?: [a-z+-][\w/+:-]*)?", re.IGNORECASE
+)
+_ZONE_AFTER_OFFSET = re.compile(r"(Z|[+-]\d\d:\d\d)\[[\w/+-]+\]$")
+"""Matches an RFC 9557 zone suffix as Java writes it: ``+02:00[Europe/Berlin]``."""
+Row = Mapping[str, object]
+
+
+class Pages(NamedTuple):
+    """The pages or incidents imported from a table."""
+
+    found: list[Telling]
+    notes: tuple[str, ...]
+    """Notes on the rows that were skipped and the formats that were guessed."""
+
+
+class Releases(NamedTuple):
+    """The releases imported from a table, with notes on skipped rows."""
+
+    found: list[Change]
+    notes: tuple[str, ...]
+
+
+def text_of(data: bytes) -> str:
+    """Decode a file's bytes, detecting the encoding and falling back to Windows-1252."""
+    try:
+        text = data.decode(encoding_of(data))
+    except UnicodeDecodeError:
+        text = data.decode("cp1252", errors="replace")
+    return text.removeprefix("\ufeff")
+
+
+def pages_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Pages:
+    """Parse a table of pages or incidents.
+
+    ``zone`` applies to times without a time zone. None means local time.
+
+    Raises:
+        Malformed: No row is usable.
+    """
+    rows, left_out = _of_production(list(_rows(text)))
+    began, notes = _times(rows, BEGAN, zone)
+    found = []
+    for row, from_s, to_s in zip(rows, began, _times(rows, ENDED, zone)[0], strict=True):
+        if from_s is not None:
+            title = _words(_first(row, TITLE)) or "an incident"
+            service = names.match(_words(_first(row, SERVICE))) or ""
+            found.append(Telling(title, service, from_s, max(from_s, to_s or from_s), is_page=True))
+    return Pages(sorted(found, key=lambda it: it.from_s), (*left_out, *notes))
+
+
+def changes_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Releases:
+    """Parse a table of releases.
+
+    ``zone`` applies to times without a time zone. None means local time.
+
+    Raises:
+        Malformed: No row is usable.
+    """
+    rows, left_out = _of_production(list(_rows(text)))
+    times, notes = _times(rows, RELEASED, zone)
+    if unreleased := sum(map(_is_unreleased, rows)):
+        notes += (f"{unreleased} of {len(rows)} rows are drafts or were never deployed.",)
+    found = []
+    for row, at_s in zip(rows, times, strict=True):
+        if at_s is not None and not _is_unreleased(row):
+            written = _words(_first(row, SERVICE))
+            ref = _words(_first(row, RELEASE)) or "a release"
+            summary = _words(_first(row, TITLE))
+            found.append(Change(at_s, "deploy", ref, names.match(written) or written, summary))
+    return Releases(sorted(found, key=lambda it: it.at_s), (*left_out, *notes))
+
+
+def _of_production(rows: list[Row]) -> tuple[list[Row], tuple[str, ...]]:
+    """Return ``rows`` without those of staging and test environments, and a note that counts them.
+
+    A table that has only such rows is kept whole, because the user chose that environment.
+    """
+    kept = [
+        it for it in rows if not _NOT_PRODUCTION.search(_plain(_words(_first(it, ENVIRONMENT))))
+    ]
+    if len(kept) == len(rows):
+        return rows, ()
+    if not kept:
+        return rows, ("No row is from a production environment, so all rows are used.",)
+    note = f"{len(rows) - len(kept)} of {len(rows)} rows are not from production and were left out."
+    return kept, (note,)
+
+
+def _is_unreleased(row: Row) -> bool:
+    status = _plain(_words(_first(row, ("status", "state"))))
+    return status in _NEVER_DEPLOYED or _words(_first(row, ("draft", "is_draft"))).lower() == "true"
+
+
+def _times(
+    rows: Sequence[Row], keys: Sequence[str], zone: tzinfo | None
+) -> tuple[list[float | None], tuple[str, ...]]:
+    """Return the time of each row, and notes on unreadable or ambiguous times.
+
+    Raises:
+        Malformed: No row has a start time.
+    """
+    cells = [_time_cell(row, keys) for row in rows]
+    order = order_of(cells)
+    times = [moment_s(it, order, zone) if it else None for it in cells]
+    missing = sum(it is None for it in times)
+    if keys is not ENDED and missing == len(times):
+        written = next(filter(None, cells), "")
+        if written:
+            raise Malformed(f"{written!r} is no time; write it as in 2026-05-01 14:33")
+        raise Malformed("no row has a time; call its column time, and others service and title")
+    notes = []
+    if missing:
+        notes.append(f"{missing} of {len(times)} rows have no time that can be read.")
+    if not order.is_sure:
+        first = next(it for it in cells if it)
+        notes.append(f"{first} is read with the {'day' if order.has_day_first else 'month'} first.")
+    return times, tuple(notes)
+
+
+def _time_cell(row: Row, keys: Sequence[str]) -> str:
+    written = _ZONE_AFTER_OFFSET.sub(r"\1", _words(_first(row, keys)))
+    zone = _words(_first(row, ("timezone", "time_zone", "tz")))
+    if zone and ":" in written and not _HAS_ZONE.search(written):
+        # An unknown zone makes the time unreadable, which is better than one that is hours off.
+        written = f"{written} {zone_suffix(zone) or zone}"
+    if _CLOCK_ONLY.fullmatch(written):  # The date is in a separate column.
+        return f"{_words(_first(row, ('date', 'start_date', 'day')))} {written}"
+    return written
+
+
+def _first(row: Row, keys: Iterable[str]) -> object:
+    return next((row[key] for key in keys if row.get(key) not in (None, "")), "")
+
+
+def _words(value: object) -> str:
+    """Return a cell as text. For a JSON object, return its summary, name or id."""
+    if isinstance(value, dict):
+        value = _first(_plainly_named(value), ("summary", "name", "id"))
+    return " ".join(str(value).split())[:MOST_TITLE]
+
+
+# --- rows ------------------------------------------------------------------------------------------
+
+
+def _rows(text: str) -> Iterator[Row]:
+    """Yield the rows of a CSV or JSON table, with normalized column names."""
+    found = _json_rows(text) if text.lstrip()[:1] in ("{", "[") else _csv_rows(text)
+    for place, row in enumerate(found):
+        if place == MOST_ROWS:
+            raise Malformed(
+                f"more than {MOST_ROWS:,} rows; leave out what is older than you ask for"
+            )
+        yield _plainly_named(row)
+
+
+def _plainly_named(row: Mapping[str, object]) -> Row:
+    named = dict[str, object]()
+    for title, value in row.items():
+        key = _plain(title)
+        of_zone = None if key in KNOWN else _OF_ZONE.fullmatch(title.strip())
+        if of_zone and _plain(of_zone[1]) in (*RELEASED, *ENDED):
+            zone = zone_suffix(of_zone[2] or of_zone[3])
+            if zone is None and of_zone[2] and _ABBREVIATION.fullmatch(of_zone[2]):
+                raise Malformed(
+                    f"the time zone in the column {title.strip()!r} is unknown or ambiguous. "
+                    "Write its offset or its name, as in (UTC+05:30) or (Asia/Kolkata)."
+                )
+            key = key if zone is None else _plain(of_zone[1])
+            if zone and value and not _HAS_ZONE.search(str(value).strip()):
+                value = f"{value} {zone}"
+        named.setdefault(key, value)
+    return named
+
+
+def _plain(title: str) -> str:
+    return _SIGNS.sub("_", _HUMPS.sub("_", title).casefold()).strip("_")
+
+
+def _json_rows(text: str) -> list[dict[str, object]]:
+    """Parse JSON rows: a list of objects, a wrapper like ``{"incidents": […]}``, or JSON Lines."""
+    bounded_json.check(text.encode(errors="replace"), MOST_VALUES)
+    try:
+        found = json.loads(text)
+    except ValueError:
+        try:
+            found = [json.loads(line) for line in text.splitlines() if line.strip()]
+        except ValueError as error:
+            raise Malformed(f"no JSON: {error}") from None
+    if isinstance(found, dict):
+        found = next((it for it in found.values() if isinstance(it, list)), [found])
+    return [it for it in found if isinstance(it, dict)]
+
+
+def _csv_rows(text: str) -> Iterator[dict[str, object]]:
+    try:
+        separator, place = _titles_of(text)
+        records = csv.reader(io.StringIO(text, newline=""), delimiter=separator)
+        titles: Sequence[str] = ()
+        for at, cells in enumerate(records):
+            if at == place:
+                titles = cells
+            elif titles and any(map(str.strip, cells)):
+                yield dict(zip(titles, cells, strict=False))
+    except csv.Error as error:
+        raise Malformed(f"no CSV: {error}") from None
+
+
+def _titles_of(text: str) -> tuple[str, int]:
+    """Return the CSV separator and header row index that give the most known column names."""
+    if text.startswith("PK\x03\x04"):
+        raise Malformed("this is a workbook; save the sheet as CSV")
+    best, found = 0, None
+    for separator in ",;\t|":
+        records = csv.reader(io.StringIO(text, newline=""), delimiter=separator)
+        for place, cells in zip(range(MOST_ABOVE), records, strict=False):
+            titles = _plainly_named(dict.fromkeys(cells)).keys()
+            if len(titles & KNOWN) > best and titles & set(RELEASED):
+                best, found = len(titles & KNOWN), (separator, place)
+    if found is None:
+        raise Malformed(f"no row of titles with a time, such as {', '.join(BEGAN[:3])} or time")
+    return found

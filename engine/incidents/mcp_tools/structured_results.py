@@ -1,0 +1,78 @@
+"""The structured content that MCP tools return alongside their text. No I/O."""
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+
+import msgspec
+
+from engine.incidents.runbooks.entry import Found
+from engine.stream.past_incidents import PastIncident
+
+
+class Incident(msgspec.Struct, frozen=True):
+    """One incident in a list of incidents."""
+
+    incident: str
+    """The incident key, which every tool for a single incident accepts."""
+    title: str
+    status: str
+    opened: str
+    closed: str
+    """The closing time, or empty while the incident is open."""
+    service: str
+    """The suspected service, or empty if no cause was found."""
+    kind: str
+    done: str
+
+
+class Incidents(msgspec.Struct, frozen=True):
+    """Result of the ``incidents`` tool: the newest matching incidents."""
+
+    incidents: tuple[Incident, ...]
+    older: int
+    """Number of older matching incidents that are not listed."""
+
+
+class Helps(msgspec.Struct, frozen=True):
+    """A search result: a runbook, a past incident or a recurring pattern."""
+
+    source: str
+    title: str
+    place: str
+    """The path of the file, or the command that shows the entry."""
+    text: str
+    """The full text of the best runbook, or the matching excerpt of other results (untrusted text)."""
+
+
+class Helping(msgspec.Struct, frozen=True):
+    """Result of the ``runbooks`` tool: the search results, best first."""
+
+    found: tuple[Helps, ...]
+
+
+def incidents_of(rows: Sequence[PastIncident], most: int) -> Incidents:
+    """Build the structured result for the first ``most`` incidents of ``rows``."""
+    return Incidents(tuple(map(_incident, rows[:most])), max(0, len(rows) - most))
+
+
+def helps(found: Found, place: str, *, is_whole: bool) -> Helps:
+    """Build the structured form of a search result, with its full text if ``is_whole``."""
+    entry = found.entry
+    return Helps(entry.source, entry.title, place, entry.text if is_whole else found.excerpt)
+
+
+def _incident(it: PastIncident) -> Incident:
+    return Incident(
+        it.key,
+        it.title,
+        it.status,
+        _time(it.opened_ms),
+        _time(it.closed_ms) if it.closed_ms else "",
+        it.service,
+        it.kind,
+        it.done,
+    )
+
+
+def _time(at_ms: int) -> str:
+    return datetime.fromtimestamp(at_ms / 1_000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

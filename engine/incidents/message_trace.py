@@ -1,0 +1,129 @@
+"""The message trace: a bounded, unverified record of each consensus message as its receiver saw it.
+
+It is only for display; the ledger is the source of truth. It is stored in SQLite next to the ledger
+so that the UI can be replayed, and the oldest events are dropped.
+"""
+
+import sqlite3
+from collections import deque
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from engine.core.codec import Malformed
+from engine.core.io.files import begin_anew, open_or_begin
+from engine.core.io.sqlite_files import reading
+from engine.core.types import AgentId, AuthorId, TraceEvent
+
+MAX_KEPT = 200_000
+"""Maximum number of stored events. About 20 MB: an hour of an idle swarm, or a few hundred incidents."""
+MAX_RECENT = 2_000
+"""Number of recent events kept in memory for the UI."""
+MAX_WORDS = 80
+"""Maximum length of a name or a reason. These values come from agents and are untrusted."""
+MAX_NUMBER = (1 << 63) - 1
+"""The largest integer that SQLite can store."""
+
+ROW_BYTES = 64 << 10
+"""Maximum size of one event's row, which holds only names, numbers and a short text."""
+_SCHEMA = """
+CREATE TABLE IF NOT EXISTS trace (
+    id INTEGER PRIMARY KEY, sender TEXT NOT NULL, receiver TEXT NOT NULL, kind TEXT NOT NULL,
+    view INTEGER NOT NULL, sequence_number INTEGER NOT NULL, digest BLOB NOT NULL,
+    sent_ns INTEGER NOT NULL, received_ns INTEGER NOT NULL, refused TEXT NOT NULL
+) STRICT;
+"""
+_READ = (
+    "SELECT sender, receiver, kind, view, sequence_number, digest, sent_ns, received_ns, refused"
+    " FROM trace WHERE id >= ? ORDER BY id LIMIT ?"
+)
+
+
+class Trace:
+    """Appends trace events to a SQLite file and drops the oldest."""
+
+    def __init__(self, path: Path) -> None:
+        """Open the trace at ``path``. A damaged file is replaced, since the trace is not evidence."""
+        self._path = path
+        self.recent: deque[TraceEvent] = deque(maxlen=MAX_RECENT)
+        self.dropped = 0
+        """Number of events that agents dropped before sending, or that could not be stored."""
+        self._db = open_or_begin(path, _SCHEMA)
+
+    def add(self, events: Sequence[TraceEvent]) -> list[TraceEvent]:
+        """Store ``events``, given oldest first, and return them truncated as stored.
+
+        Events that cannot be written to disk are counted as dropped.
+        """
+        bounded = [_bounded(event) for event in events]
+        self.recent.extend(bounded)
+        try:
+            self._insert([msgspec.structs.astuple(event) for event in bounded])
+        except sqlite3.OperationalError:
+            self._lose(len(bounded))
+        except sqlite3.DatabaseError:
+            self._lose(len(bounded))
+            self._db = begin_anew(self._db, self._path, _SCHEMA)
+        return bounded
+
+    def _lose(self, count: int) -> None:
+        self.dropped += count
+        if self._db.in_transaction:
+            self._db.execute("ROLLBACK")
+
+    def _insert(self, rows: Sequence[tuple[object, ...]]) -> None:
+        self._db.execute("BEGIN")
+        self._db.executemany(
+            "INSERT INTO trace (sender, receiver, kind, view, sequence_number, digest, sent_ns,"
+            " received_ns, refused) VALUES (?,?,?,?,?,?,?,?,?)",
+            rows,
+        )
+        self._db.execute(
+            "DELETE FROM trace WHERE id <= (SELECT MAX(id) FROM trace) - ?", (MAX_KEPT,)
+        )
+        self._db.execute("COMMIT")
+
+    def read(self, first: int, limit: int) -> list[TraceEvent]:
+        """Return up to ``limit`` events, starting at number ``first``, oldest first."""
+        return [_event(row) for row in self._db.execute(_READ, (first, limit))]
+
+    def close(self) -> None:
+        """Close the file."""
+        self._db.close()
+
+
+def read_trace(path: Path) -> Sequence[TraceEvent]:
+    """Return all events in the trace at ``path``, oldest first. It is safe while an engine is writing.
+
+    Raises:
+        Malformed: The file is missing or damaged. The message names it.
+    """
+    try:
+        with reading(path, ROW_BYTES) as database:
+            return [_event(row) for row in database.execute(_READ, (0, MAX_KEPT))]
+    except sqlite3.DatabaseError as error:
+        raise Malformed(f"{path}: no trace of an engine: {error}") from None
+
+
+def _event(row: tuple[str, str, str, int, int, bytes, int, int, str]) -> TraceEvent:
+    return TraceEvent(AgentId(AuthorId(row[0])), AgentId(AuthorId(row[1])), *row[2:])
+
+
+def _bounded(event: TraceEvent) -> TraceEvent:
+    """Return ``event`` with its untrusted fields truncated to fit a row."""
+    return TraceEvent(
+        sender=AgentId(AuthorId(event.sender[:MAX_WORDS])),
+        receiver=AgentId(AuthorId(event.receiver[:MAX_WORDS])),
+        kind=event.kind[:MAX_WORDS],
+        view=_within(event.view),
+        sequence_number=_within(event.sequence_number),
+        digest=event.digest[:8],
+        sent_ns=_within(event.sent_ns),
+        received_ns=_within(event.received_ns),
+        refused=event.refused[:MAX_WORDS],
+    )
+
+
+def _within(number: int) -> int:
+    return max(-MAX_NUMBER, min(number, MAX_NUMBER))

@@ -1,0 +1,110 @@
+"""Derives a postmortem's action items from the ledger. No I/O."""
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from engine.consensus.state_machine.state import Incident, IncidentStatus
+from engine.core.types import FaultKind, RollBack
+from engine.incidents.postmortem.model import Alike, Task
+from engine.incidents.postmortem.wording import done_by, listed, span_in_words
+from engine.incidents.views.blockers import not_done_because
+from engine.notify.summary.formatting import sentence
+from engine.telemetry.known_causes import CAUSES
+
+REPLACE = "main.py agent replace"
+"""The command that gives a Byzantine agent a new key."""
+SLOW_TO_NOTICE_MS = 60_000
+"""If detection took at least this long, an action item suggests better alerting."""
+_MEND = {
+    FaultKind.CRASH: "Find out why {} crashed, and keep it from happening again.",
+    FaultKind.HANG: "Find out what {} was waiting for when it stopped answering.",
+    FaultKind.BAD_DEPLOY: "Find out why the new release of {} passed its tests, and mend it before it goes live again.",
+    FaultKind.ERRORS: "Find out why {} failed its requests.",
+    FaultKind.SLOW: "Find out what made {} slow.",
+    FaultKind.LEAK: "Find out what {} does not give back.",
+    FaultKind.BAD_SETTINGS: "Correct the settings of {} before they go live again.",
+    FaultKind.LOCKED: "Find out which work held the lock in {}, and let it hold it for less long.",
+    FaultKind.USED_UP: "Give {} more of what it had used up, or have it use less.",
+    FaultKind.UNREACHABLE: "Find out what stood between {} and its callers.",
+    FaultKind.REFUSED: "Renew the password, key, certificate or license of {}, and have somebody told before the next one expires.",
+    FaultKind.OVERLOADED: "Find out who asked so much of {}, and how much it has to bear.",
+    FaultKind.BACKLOG: "Find out what kept {} from its work, and how much it has to get through.",
+    FaultKind.FAILED: "Find out why {} ended early, and whether its work was done since.",
+}
+
+
+def tasks_of(
+    incident: Incident,
+    alike: Sequence[Alike],
+    notice_ms: int | None,
+    liars: Iterable[str],
+    *,
+    is_sure: bool = True,
+    told: str = "",
+    meanwhile: Sequence[str] = (),
+    is_frozen: bool = False,
+) -> Iterator[Task]:
+    """Yield the action items for an incident: first what unblocks it, then the follow-ups on its cause.
+
+    ``is_sure`` means that the suspect is the cause. ``told`` is the ID of the cause found in the
+    log. ``meanwhile`` describes concurrent incidents. ``liars`` lists the agents that are proven
+    Byzantine and have no new key yet.
+    """
+    if is_frozen:
+        yield Task(text="Let automation go on, or mend it yourself.", command="main.py thaw")
+    diagnosis = incident.told_diagnosis
+    suspect = diagnosis.hypotheses[0] if diagnosis is not None and diagnosis.hypotheses else None
+    if suspect is not None and is_sure:
+        known = CAUSES.get(told)
+        exactly = f"{sentence(suspect.service)}: {known.remedy}." if known is not None else ""
+        if exactly and incident.status.is_closed:
+            # Somebody may already have done this without recording it.
+            exactly = f"{exactly} If that is done, keep it from coming back."
+        yield Task(text=exactly or _MEND[suspect.kind].format(suspect.service))
+    elif suspect is None and meanwhile:
+        others = listed(meanwhile)
+        yield Task(text=f"Find out whether it was because {others}: the agents did not.")
+    else:
+        yield Task(text=f"Find out what was wrong with {incident.subject}: the agents did not.")
+    if alike:
+        times = len(alike) + 1
+        keys = listed([it.key for it in alike[-3:]])
+        yield Task(
+            text=f"Mend the cause for good: it has happened {times} times by now, before in {keys}."
+        )
+    yield from _after_a_roll_back(incident)
+    yield from _after_people(incident, suspect.service if suspect else incident.subject)
+    for attempt in incident.attempts:
+        if why_not := not_done_because(attempt):
+            yield Task(text=f"Find out why a repair could not be done: {why_not}")
+        if attempt.undo_outcomes:
+            yield Task(text="Find out why a repair made it worse and had to be undone.")
+    if notice_ms is not None and notice_ms >= SLOW_TO_NOTICE_MS:
+        took = span_in_words(notice_ms)
+        yield Task(text=f"Find what would have told of it sooner: nobody noticed for {took}.")
+    for name in liars:
+        yield Task(
+            text=f"Give {name} a new key: it was proven to have lied.",
+            command=f"{REPLACE} {name}",
+        )
+
+
+def _after_a_roll_back(incident: Incident) -> Iterator[Task]:
+    for attempt in incident.attempts:
+        for action in () if attempt.undo_outcomes else done_by(attempt):
+            if isinstance(action, RollBack):
+                release = action.generation.release
+                yield Task(
+                    text=f"Keep release {release} of {action.service} from going live again."
+                )
+
+
+def _after_people(incident: Incident, service: str) -> Iterator[Task]:
+    if incident.status in (IncidentStatus.OBSERVED, IncidentStatus.UNAIDED):
+        yield Task(
+            text=f"Decide whether the swarm may repair {service} next time, after asking you.",
+            command=f"main.py trust {service} ask",
+        )
+    elif incident.status is IncidentStatus.HANDED_OVER:
+        tried = any(map(done_by, incident.attempts))
+        why = "has no repair left to try" if tried else "has repaired nothing"
+        yield Task(text=f"Mend it: the swarm {why}.")

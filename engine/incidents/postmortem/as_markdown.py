@@ -1,0 +1,57 @@
+"""Renders document blocks as Markdown for GitHub and GitLab. No I/O."""
+
+from collections.abc import Iterable
+
+from engine.incidents.postmortem.blocks import Block, Code, Folded, Items, Paragraph, Plot, Table
+from engine.incidents.postmortem.escaping import cell, markdown, plain
+from engine.incidents.postmortem.plots import bars
+
+
+def render(blocks: Iterable[Block]) -> str:
+    """Render ``blocks`` as Markdown, separated by blank lines."""
+    return "\n\n".join(filter(None, map(_block, blocks)))
+
+
+def _block(block: Block) -> str:
+    match block:
+        case Paragraph(text):
+            return markdown(text)
+        case Code(said):
+            fence = "```"
+            while any(fence in it for it in said):
+                fence += "`"
+            return "\n".join([f"{fence}text", *map(plain, said), fence])
+        case Table(titles, rows):
+            return _table(titles, rows)
+        case Items(items, to_do):
+            box = "[ ] " if to_do else ""
+            return "\n".join(f"- {box}{_item(text, command)}" for text, command in items)
+        case Plot(title, lines):
+            drawn = (f"- {markdown(line.name)}: `{bars(line)}`" for line in lines)
+            return "\n".join([f"{markdown(title)}, from 0 to 100 %:\n", *drawn])
+        case Folded(title, inner):
+            return f"<details><summary>{markdown(title)}</summary>\n\n{render(inner)}\n\n</details>"
+        case _:
+            return ""  # Markdown cannot embed attached files.
+
+
+def _item(text: str, command: str) -> str:
+    return f"{markdown(text)} {code(command)}" if command else markdown(text)
+
+
+def code(text: str) -> str:
+    """Format ``text`` as inline code, with enough backticks to enclose any that it contains."""
+    fence = "`"
+    while fence in text:
+        fence += "`"
+    space = " " if "`" in text else ""
+    return f"{fence}{space}{plain(text)}{space}{fence}"
+
+
+def _table(titles: tuple[str, ...], rows: tuple[tuple[str, ...], ...]) -> str:
+    width = len(titles) or max((len(row) for row in rows), default=1)
+    head = titles or ("",) * width
+    lines = [head, ("---",) * width]
+    # Cells are escaped so that a spreadsheet does not read them as formulas.
+    said = [tuple(markdown(cell(it)) for it in row) for row in rows]
+    return "\n".join(f"| {' | '.join(cells)} |" for cells in (*lines, *said))

@@ -1,0 +1,404 @@
+"""Builds a postmortem from an incident's log entries and the engine's state history. No I/O."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice, pairwise
+
+from msgspec.structs import replace
+
+from engine.agents.recovery import is_outside
+from engine.consensus.cluster.certificate import certificate_digest, plan_digest
+from engine.consensus.cluster.fleet_manifest import OUTSIDE
+from engine.consensus.state_machine.state import Attempt, Incident, Proposal
+from engine.core.types import Hypothesis, IncidentKey, OutcomeKind, SignalKind, Verdict
+from engine.incidents.postmortem import impact
+from engine.incidents.postmortem.action_items import tasks_of
+from engine.incidents.postmortem.collector import Gathering
+from engine.incidents.postmortem.final_summary import account_in
+from engine.incidents.postmortem.model import (
+    Alike,
+    Cause,
+    Impact,
+    Moment,
+    Postmortem,
+    Proof,
+    Reason,
+    Suspect,
+    Times,
+    Try,
+)
+from engine.incidents.postmortem.probe_evidence import NO_EVIDENCE, ProbeEvidence, covers
+from engine.incidents.postmortem.timeline import moments_of
+from engine.incidents.postmortem.wording import (
+    done_by,
+    reason_in_words,
+    sign_in_words,
+)
+from engine.incidents.views.incident import hurts
+from engine.incidents.views.operation_text import actions_in_words
+from engine.incidents.views.summaries import agreed_signs
+from engine.notify.summary.builder import cause_of, suspects_of
+from engine.notify.summary.formatting import broke, promised, span, summary, told_by, what
+from engine.notify.summary.impact import MOST_GAP_MS
+from engine.notify.summary.model import Account
+from engine.stream.state import ScreenState
+
+MAX_SIGNS = 6
+DUE_MS = 7 * 86_400_000
+"""Action items are proposed to be due one week after the incident closes."""
+MAX_ALIKE = 20
+MAX_MEANWHILE = 3
+MAX_SPANS = 4
+"""Maximum number of failure periods in the timeline. If there are more, it shows the first and the last."""
+
+
+def tell(
+    gathered: Gathering,
+    colours: Sequence[impact.Colour] = (),
+    seen: Sequence[ScreenState] = (),
+    doubts: Sequence[str] = (),
+    probes: ProbeEvidence = NO_EVIDENCE,
+) -> Postmortem:
+    """Build the postmortem of one incident.
+
+    Args:
+        gathered: What the log records about the incident.
+        colours: The SLO probe's state changes, including those long before the incident.
+        seen: The engine's state history during the incident, as far as it is retained.
+        doubts: Warnings about data that could not be read.
+        probes: The agents' recorded probe results.
+    """
+    incident = gathered.incident
+    assert incident is not None, "an incident that the log does not have cannot be told"
+    before = _may_hurt(gathered, gathered.before, seen)
+    felt = _impact(gathered, incident, colours, seen, before, probes)
+    began_ms = min([gathered.opened_ms, *(since_ms for since_ms, _ in felt.bad)])
+    account = account_in(gathered, felt, seen)
+    has_helped = any(it.helped for it in account.deeds)
+    times = _times(gathered, incident, felt, began_ms, has_helped=has_helped, is_alone=not before)
+    cause = replace(_cause(incident, gathered), is_sure=account.cause is not None)
+    meanwhile = tuple(islice(_meanwhile(gathered), MAX_MEANWHILE))
+    tries = tuple(_tries(gathered, incident, account))
+    alike = tuple(_alike(gathered, cause.suspect))
+    served = impact.served(seen)
+    due_ms = gathered.closed_ms + DUE_MS if gathered.closed_ms else 0
+    noticed = span(times.notice_ms) if times.notice_ms is not None else ""
+    return Postmortem(
+        incident=incident.key,
+        cluster=gathered.council.cluster.hex(),
+        title=what(account),
+        status=incident.status,
+        summary=summary(account, noticed),
+        began_ms=began_ms,
+        ended_ms=gathered.closed_ms,
+        entries=(gathered.first, gathered.last),
+        times=times,
+        impact=felt,
+        cause=cause,
+        tries=tries,
+        timeline=tuple(_timeline(gathered, felt)),
+        alike=alike,
+        tasks=tuple(
+            replace(it, owner=next(iter(account.looked_after_by), ""), due_ms=due_ms)
+            for it in tasks_of(
+                incident,
+                alike,
+                times.notice_ms,
+                sorted(gathered.council.proven),
+                is_sure=cause.is_sure,
+                told=cause.suspect.told if cause.suspect else "",
+                meanwhile=meanwhile,
+                is_frozen=account.is_frozen,
+            )
+        ),
+        certificates=tuple(_certificates(incident)),
+        record=tuple(gathered.record),
+        left_out=gathered.left_out,
+        served=(served,) if served is not None else (),
+        failing=impact.failing(seen, cause.suspect.service if cause.suspect else ""),
+        doubts=tuple(doubts),
+        account=account,
+        meanwhile=meanwhile,
+    )
+
+
+def _meanwhile(gathered: Gathering) -> Iterator[str]:
+    """Yield a text such as ``mariadb crashed (shop/mariadb#1)`` per concurrent incident with a known cause."""
+    for key in (*gathered.before, *gathered.meanwhile):
+        other = gathered.council.incidents.get(IncidentKey(key))
+        suspects = suspects_of(other, gathered.council) if other is not None else ()
+        if best := next((it for it in suspects if it.is_sure), None):
+            yield f"{broke(best, over=True)} ({key})"
+
+
+# --- User impact and durations --------------------------------------------------------------------
+
+
+def _impact(
+    gathered: Gathering,
+    incident: Incident,
+    colours: Sequence[impact.Colour],
+    seen: Sequence[ScreenState],
+    before: Sequence[str],
+    probes: ProbeEvidence,
+) -> Impact:
+    seen_by_agents = (it for found in incident.witnesses.values() for it in found)
+    # Several agents report the same signal. Keep the first report of each.
+    by_signal = {it.signal: it for it in reversed([*incident.anomalies, *seen_by_agents])}
+    signs = [sign_in_words(it) for it in reversed(by_signal.values())]
+    by_page = not gathered.council.genesis.probe
+    if by_page:
+        colours = impact.answered(seen)
+    opened_ms, end_ms = gathered.opened_ms, gathered.closed_ms or gathered.newest_ms
+    objective = gathered.council.manifest.objective
+    bad = impact.during(impact.bad_spans(colours), opened_ms, gathered.closed_ms, objective.hold_ms)
+    # The engine's history is finer, and notifications were made from it, but it may have gaps.
+    is_recorded = covers((it.at_ms for it in seen), opened_ms, end_ms, MOST_GAP_MS)
+    if probes.bad and not (bad and is_recorded):
+        bad = probes.bad
+    if before:
+        # Failures before this incident opened belong to the earlier incident.
+        bad = tuple(
+            (max(since_ms, opened_ms), end_ms)
+            for since_ms, end_ms in bad
+            if not end_ms or end_ms > opened_ms
+        )
+    evidence = "" if bad else _evidence_of_no_impact(gathered, probes, seen)
+    if not bad and not evidence:
+        return Impact(signs=tuple(signs[:MAX_SIGNS]), failed_probes=probes.failed)
+    served = [
+        permille
+        for graph in filter(None, [impact.served(seen)])
+        for at_ms, permille in graph.points
+        if any(since - 1_000 <= at_ms and (not end or at_ms <= end + 1_000) for since, end in bad)
+    ]
+    return Impact(
+        subject=objective.subject,
+        bad=bad,
+        bad_ms=sum((end_ms or gathered.newest_ms) - since_ms for since_ms, end_ms in bad),
+        worst_permille=None if by_page else min(served, default=None),
+        shared_with=(*before, *_may_hurt(gathered, gathered.meanwhile, seen)) if bad else (),
+        signs=tuple(signs[:MAX_SIGNS]),
+        by_page=by_page,
+        evidence=evidence,
+        failed_probes=probes.failed,
+    )
+
+
+def _evidence_of_no_impact(
+    gathered: Gathering, probes: ProbeEvidence, seen: Sequence[ScreenState]
+) -> str:
+    """Name the successful measurements that cover the whole incident; empty if there are none."""
+    assert gathered.incident is not None, "only an incident in the ledger has an impact"
+    counted, manifest = gathered.beside.felt, gathered.council.manifest
+    if counted is not None and counted.subject:
+        return ""
+    if any(
+        is_outside(it.signal.caller, manifest) and it.signal.kind is SignalKind.ERRORS
+        for it in agreed_signs(gathered.incident, gathered.council)
+    ):
+        return ""
+    if not gathered.council.genesis.probe:
+        count = probes.succeeded if probes.is_complete else 0
+        return f"{count} probe{'s' if count > 1 else ''} succeeded" if count else ""
+    # The SLO probe's row stays on screen when the probe stops; only a row that changes is data.
+    rows = [(it.at_ms, it.slo) for it in seen if it.slo is not None]
+    measured = [at for (_, old), (at, new) in pairwise(rows) if new.green and new != old]
+    end_ms = gathered.closed_ms or gathered.newest_ms
+    if covers(measured, gathered.opened_ms, end_ms, MOST_GAP_MS):
+        return "the SLO probe succeeded throughout"
+    return ""
+
+
+def _may_hurt(
+    gathered: Gathering, others: Iterable[str], seen: Sequence[ScreenState]
+) -> tuple[str, ...]:
+    """Return the incidents among ``others`` that may have caused the user impact.
+
+    If the agents probe a URL, these are the incidents of services that the URL depends on.
+    """
+    pages = {row.callee for state in seen for row in state.links.values() if row.health}
+    if not pages or gathered.council.genesis.probe:
+        return tuple(others)
+    found = ((key, gathered.council.incidents.get(IncidentKey(key))) for key in others)
+    return tuple(key for key, it in found if it is None or hurts(it, gathered.council, pages))
+
+
+def _times(
+    gathered: Gathering,
+    incident: Incident,
+    felt: Impact,
+    began_ms: int,
+    *,
+    has_helped: bool,
+    is_alone: bool,
+) -> Times:
+    # The time to notice needs a failure from before the incident opened. It is unknown if another
+    # incident was open, because the first failed request cannot be attributed then.
+    notice_ms = (gathered.opened_ms - began_ms or None) if felt.bad and is_alone else None
+    served_ms = felt.bad[-1][1] if felt.bad else gathered.closed_ms
+    if served_ms:
+        # If only some requests fail, the probe may see no failure right before the fix.
+        served_ms = max(served_ms, gathered.acted_ms)
+    mending = [it.number for it in incident.attempts if done_by(it)]
+    decided_ms = gathered.decided_ms.get(mending[-1]) if mending else None
+    over = bool(served_ms and gathered.closed_ms)
+    return Times(
+        notice_ms=notice_ms,
+        decide_ms=decided_ms - gathered.opened_ms if decided_ms else None,
+        mend_ms=max(0, served_ms - decided_ms) if over and decided_ms and has_helped else None,
+        total_ms=max(served_ms, gathered.opened_ms) - began_ms if over else None,
+    )
+
+
+def _timeline(gathered: Gathering, felt: Impact) -> list[Moment]:
+    """Return the timeline of log events, with the probe's measurements merged in."""
+    measured = []
+    shown = felt.bad if len(felt.bad) <= MAX_SPANS else (felt.bad[0], felt.bad[-1])
+    for place, (since_ms, end_ms) in enumerate(shown):
+        text = f"measured that {promised(felt.subject)} failed again"
+        if not place:
+            whose = "users" if felt.subject == OUTSIDE else felt.subject
+            text = f"measured the first request of {whose} that failed"
+        measured.append((since_ms, text))
+        if end_ms:
+            measured.append((end_ms, f"measured that {promised(felt.subject)} worked again"))
+    who = "swarm" if felt.by_page else "probe"
+    moments = [
+        *moments_of(gathered.record, gathered.phrases),
+        *(Moment(at_ms=at_ms, who=(who,), text=text, entry=0) for at_ms, text in measured),
+    ]
+    return sorted(moments, key=lambda it: it.at_ms)
+
+
+# --- Cause ----------------------------------------------------------------------------------------
+
+
+def _cause(incident: Incident, gathered: Gathering) -> Cause:
+    diagnosis = incident.told_diagnosis
+    if diagnosis is None or not diagnosis.hypotheses:
+        return Cause()
+    first, *others = diagnosis.hypotheses
+    found_by = [
+        author
+        for attempt in incident.attempts
+        for author, said in attempt.diagnoses.items()
+        if said.hypotheses
+        and (said.hypotheses[0].service, said.hypotheses[0].kind) == (first.service, first.kind)
+    ]
+    suspect = _suspect(first, gathered)
+    less_likely = _distinct((_suspect(it, gathered) for it in others), [suspect])
+    ruled_out = (_suspect(it, gathered) for it in diagnosis.ruled_out)
+    return Cause(
+        suspect=suspect,
+        found_by=tuple(dict.fromkeys(found_by)),
+        less_likely=less_likely,
+        ruled_out=_distinct(ruled_out, [suspect, *less_likely]),
+    )
+
+
+def _distinct(suspects: Iterable[Suspect], listed: Iterable[Suspect]) -> tuple[Suspect, ...]:
+    """Drop repeated causes: hypotheses of different kinds read the same if they cite one error."""
+    known = {(it.service, it.text) for it in listed}
+    found = []
+    for it in suspects:
+        if (it.service, it.text) not in known:
+            known.add((it.service, it.text))
+            found.append(it)
+    return tuple(found)
+
+
+def _suspect(hypothesis: Hypothesis, gathered: Gathering) -> Suspect:
+    cause = cause_of(hypothesis, gathered.council, gathered.reads)
+    reasons = (
+        Reason(text=reason_in_words(it), weight=it.weight_permille / 1_000)
+        for it in hypothesis.evidence
+    )
+    return Suspect(
+        text=broke(cause, over=True),
+        service=hypothesis.service,
+        kind=hypothesis.kind,
+        probability=hypothesis.probability_permille / 1_000,
+        reasons=tuple(reasons),
+        told=told_by(cause),
+    )
+
+
+def _alike(gathered: Gathering, suspect: Suspect | None) -> list[Alike]:
+    """Return the earlier incidents with the same suspect, oldest first."""
+    if suspect is None:
+        return []
+    found = [
+        Alike(
+            key=it.incident,
+            status=it.status,
+            repair=", ".join(f"{repair} {service}" for service, repair, _ in it.repairs),
+            helped=any(helped for _, _, helped in it.repairs),
+        )
+        for it in gathered.known
+        if (it.service, it.fault) == (suspect.service, suspect.kind)
+    ]
+    return found[-MAX_ALIKE:]
+
+
+# --- Fix attempts ---------------------------------------------------------------------------------
+
+
+def _tries(gathered: Gathering, incident: Incident, account: Account) -> list[Try]:
+    return [
+        _try(gathered, account, attempt, proposal)
+        for attempt in incident.attempts
+        if (proposal := attempt.live or next(iter(attempt.proposals.values()), None)) is not None
+    ]
+
+
+def _try(gathered: Gathering, account: Account, attempt: Attempt, proposal: Proposal) -> Try:
+    plan = proposal.plan
+    said = proposal.assessments.items()
+    approved = proposal.approval is not None
+    return Try(
+        number=attempt.number,
+        plan=actions_in_words(plan),
+        risk=plan.risk,
+        accepted_by=tuple(name for name, it in said if it.verdict is Verdict.ACCEPT),
+        rejected_by=tuple(name for name, it in said if it.verdict is Verdict.REJECT),
+        approved_by=gathered.approvals.get(plan_digest(plan), "") if approved else "",
+        certificate=certificate_digest(attempt.certificate.body).hex()
+        if attempt.certificate is not None
+        else "",
+        outcome="not done: it was out of date"
+        if proposal.digest in gathered.outdated
+        else _outcome(account, attempt, proposal),
+    )
+
+
+def _outcome(account: Account, attempt: Attempt, proposal: Proposal) -> str:
+    if attempt.undo_outcomes:
+        undone = all(it is OutcomeKind.DONE for it in attempt.undo_outcomes.values())
+        return "done, made it worse, and undone" if undone else "done; its undo failed"
+    if attempt.certificate is None:
+        return "refused" if proposal.refused else "not done"
+    outcomes = set(attempt.outcomes.values())
+    if not outcomes:
+        return (
+            f"not done: {attempt.why_not}" if attempt.why_not else "nobody reported what came of it"
+        )
+    if outcomes != {OutcomeKind.DONE}:
+        why = f": {attempt.why_not}" if attempt.why_not else ""
+        return ("not done" if OutcomeKind.UNKNOWN not in outcomes else "unknown") + why
+    deed = next(it for it in account.deeds if it.attempt == attempt.number)
+    if deed.helped is None:
+        return f"done; {deed.why}" if deed.why else "done"
+    return "done, and it helped" if deed.helped else "done, and it did not help"
+
+
+def _certificates(incident: Incident) -> list[Proof]:
+    return [
+        Proof(
+            digest=certificate_digest(it.body).hex(),
+            signed_by=tuple(sorted(it.signatures)),
+            entry=it.body.sequence_number,
+            certificate=it,
+        )
+        for attempt in incident.attempts
+        if (it := attempt.certificate) is not None
+    ]

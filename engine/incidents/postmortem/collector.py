@@ -1,0 +1,160 @@
+"""Collects the data for one incident's postmortem while the log is replayed. No I/O."""
+
+from collections.abc import Sequence
+
+from engine.consensus.epochs import Epochs
+from engine.consensus.state_machine import Council, Happening
+from engine.consensus.state_machine.authority import Office, office_of
+from engine.consensus.state_machine.state import Incident, IncidentStatus, Remembered
+from engine.core.types import (
+    Acknowledged,
+    Approved,
+    AuthorId,
+    Digest,
+    Entry,
+    IncidentKey,
+    Outdated,
+    Told,
+)
+from engine.incidents.postmortem.timeline import phrase_of
+from engine.incidents.views.timelines import Story
+from engine.notify.summary.builder import as_heard, is_held_by_freeze
+from engine.notify.summary.model import CALLED, Beside, Called
+from engine.stream.state import TimelineEntry
+
+MAX_RECORD = 2_000
+"""Maximum number of timeline entries kept. A typical incident has about 30."""
+MAX_CALLED = 64
+NOTHING_BESIDE = Beside()
+MAX_BESIDE = 1_024
+"""Maximum number of concurrent incidents that are tracked separately."""
+_EVERYWHERE = frozenset(
+    {"frozen", "thawed", "convicted", "replaced", "configured", "epoch", "paused", "resumed"}
+)
+"""The event kinds that concern every open incident."""
+
+
+class Gathering:
+    """Collects everything that the log records about one incident."""
+
+    def __init__(
+        self, key: str, council: Council, after: Epochs, beside: Beside = NOTHING_BESIDE
+    ) -> None:
+        """Follow ``council``, a state machine positioned before the incident, at the log position ``after``.
+
+        ``beside`` holds what the engine observed about the incident outside the log.
+        """
+        self.beside = beside
+        self.reads = as_heard(beside)
+        self.key = IncidentKey(key)
+        self.council = council
+        self.incident: Incident | None = None
+        """The incident's state after the newest entry that concerns it."""
+        self.record: list[TimelineEntry] = []
+        self.left_out = 0
+        self.decided_ms: dict[int, int] = {}
+        """The time of each decision, by attempt number."""
+        self.acted_ms = 0
+        """When the last fix was executed."""
+        self.frozen_ms = 0
+        """How long a freeze kept the swarm from fixing the incident."""
+        self._is_frozen = False
+        self.opened_ms = 0
+        self.closed_ms = 0
+        self.newest_ms = 0
+        """The time of the last entry processed."""
+        self.first, self.last = 0, 0
+        self.approvals: dict[Digest, AuthorId] = {}
+        """The operator who approved each plan, by plan digest."""
+        self.outdated: set[Digest] = set()
+        """Proposals that were dropped as out of date rather than rejected."""
+        self.before: tuple[str, ...] = ()
+        """The other incidents that were open when this one opened."""
+        self.meanwhile: dict[str, None] = {}
+        """The other incidents that opened while this one was open."""
+        self.known: tuple[Remembered, ...] = ()
+        """Earlier incidents, the oldest first."""
+        self.called: list[Called] = []
+        """The pages that were sent, and their acknowledgements."""
+        self.phrases: dict[tuple[int, str, str], str] = {}
+        """Better wordings for some timeline entries, by entry number, kind and author."""
+        self._story = Story(council, after=after, most=MAX_BESIDE, is_dated=True)
+
+    def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
+        """Process the next entry and the events that the state machine produced for it."""
+        if self.incident is not None:
+            received_ms = max(received_ms, self.newest_ms)
+        # An action that was already running when the freeze began was not delayed by it.
+        if self._is_frozen and not any(
+            (it.kind, it.incident) == ("acted on", self.key) for it in happenings
+        ):
+            self.frozen_ms += max(0, received_ms - self.newest_ms)
+        self.newest_ms = received_ms
+        self._story.ordered(entry, happenings, received_ms)
+        for it in happenings:
+            if it.kind == "open" and it.incident != self.key and self._is_open:
+                self.meanwhile[str(it.incident)] = None
+            elif it.incident == self.key and it.kind not in ("ignored", "probe-summary"):
+                self._note(it, entry.sequence_number, received_ms)
+            if self.incident is not None and (phrase := phrase_of(it, self.incident, self.reads)):
+                who = it.author if it.operation is not None else "council"
+                self.phrases[entry.sequence_number, it.kind, who] = phrase
+        for event in self._story.news:
+            if event.timeline is not None:
+                self._keep(event.incident, event.timeline)
+        self._story.news.clear()
+        self._is_frozen = self.incident is not None and is_held_by_freeze(
+            self.incident, self.council
+        )
+
+    def _note(self, it: Happening, number: int, at_ms: int) -> None:
+        incident = self.council.incidents.get(self.key)
+        if incident is None:
+            return
+        if self.incident is None:
+            self._begin(number, at_ms)
+        self.incident, self.last = incident, number
+        if it.kind == "decided":
+            self.decided_ms[incident.attempt.number] = at_ms
+        elif it.kind == "acted on":
+            self.acted_ms = at_ms
+        elif it.kind == "closed":
+            self.closed_ms = at_ms
+        elif isinstance(it.operation, Approved):
+            self.approvals[it.operation.plan] = it.author
+        elif isinstance(it.operation, Outdated):
+            named = (one.proposals.get(it.operation.proposal) for one in incident.attempts)
+            self.outdated |= {one.digest for one in named if one is not None and one.refused}
+        elif isinstance(it.operation, Acknowledged | Told):
+            self._call(it.operation, it.author, at_ms)
+
+    def _call(self, said: Acknowledged | Told, author: AuthorId, at_ms: int) -> None:
+        if isinstance(said, Acknowledged):
+            self.called.append(Called(at_ms, said.way, said.person or author, answered=True))
+        elif said.kind == CALLED and office_of(author, self.council.genesis) is Office.SPEAKER:
+            way = next((it.text for it in said.facts if it.name == "way"), "")
+            call = Called(said.at_ms, way)
+            # Skip duplicates: the notifier resubmits a report that did not reach the log at once.
+            self.called += [call] if call not in self.called else []
+        del self.called[:-MAX_CALLED]
+
+    def _begin(self, number: int, at_ms: int) -> None:
+        self.first, self.opened_ms = number, at_ms
+        self.known = tuple(self.council.memory)
+        self.before = tuple(
+            it.key
+            for it in self.council.open_incidents
+            if it.key != self.key and it.status is not IncidentStatus.CLAIMED
+        )
+
+    @property
+    def _is_open(self) -> bool:
+        return self.incident is not None and not self.closed_ms
+
+    def _keep(self, key: str, row: TimelineEntry) -> None:
+        if key != self.key and not (not key and self._is_open and row.kind in _EVERYWHERE):
+            return
+        if len(self.record) < MAX_RECORD:
+            self.record.append(row)
+        else:
+            self.left_out += 1

@@ -1,0 +1,142 @@
+"""The first page of a postmortem: a summary for readers who read no further. No I/O."""
+
+from collections.abc import Callable, Iterator
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import OUTSIDE
+from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
+from engine.incidents.postmortem.blocks import Block, Paragraph, Table
+from engine.incidents.postmortem.model import Postmortem
+from engine.incidents.postmortem.wording import why
+from engine.notify.summary.formatting import (
+    called,
+    changed,
+    fails,
+    lost,
+    no_impact,
+    sentence,
+    share,
+    span,
+    story,
+    what,
+)
+from engine.notify.summary.impact import LEAST_PERMILLE
+from engine.notify.summary.model import Account, Felt
+from engine.notify.summary.phrases import listed
+
+At = Callable[[int, str], str]
+"""A function that formats Unix milliseconds in the reader's time zone with a ``strftime`` format."""
+MOST_CALLS = 6
+EXACT_MS = 120_000
+"""For incidents shorter than this, times are shown with seconds."""
+UNNAMED = "to be named"
+
+
+def account_table(told: Postmortem, at: At) -> Table:
+    """Return the summary table: what broke, for whom, for how long, the cost, the cause and the actions."""
+    return Table((), tuple((name, text) for name, text in _rows(told, at) if text))
+
+
+def _rows(told: Postmortem, at: At) -> Iterator[tuple[str, str]]:
+    account = told.account
+    if account is None:
+        yield "What happened", told.summary
+        return
+    yield "What was broken", f"{_broken(account)}."
+    yield "For whom", _for_whom(account, told.impact.failed_probes)
+    yield "How long", _how_long(told, at)
+    yield "About the times", times_note(told)
+    yield (
+        "What was lost",
+        f"{sentence(lost(account) or 'no data: failed requests were not counted')}.",
+    )
+    yield "Why", f"{why(told.cause)}." if told.cause.suspect else _nobody_knows(told.meanwhile)
+    yield "What the log said", next((it.line for it in told.log_examples), "")
+    before = [f"{at(it.at_ms, '%H:%M')} {changed(it)}" for it in account.changes]
+    yield "What changed before", sentence("; ".join(before))
+    calls = [f"{at(it.at_ms, '%H:%M')} {called(it)}" for it in account.called]
+    yield "Who was called", "; ".join(dict.fromkeys(calls[:MOST_CALLS]))
+    noticed = span(told.times.notice_ms) if told.times.notice_ms is not None else ""
+    yield "What was done", story(replace(account, felt=Felt()), noticed)
+
+
+def _nobody_knows(meanwhile: tuple[str, ...]) -> str:
+    """State that the cause is unknown, and list concurrent incidents as leads without blaming them."""
+    others = f" At the same time {listed(list(meanwhile))}." if meanwhile else ""
+    return f"Nobody found out.{others}"
+
+
+def _broken(account: Account) -> str:
+    """Describe the symptom that people saw, without its cause."""
+    if account.felt.subject and not account.felt.is_kept:
+        return sentence(fails(account.felt.subject, over=account.is_over))
+    seen = account.signs[0].partition(" (usually ")[0] if account.signs else what(account)
+    return sentence(seen)
+
+
+def _so_many(permille: int, of: str) -> str:
+    """Format a share, as in ``4 in 10 of those``. A share that means everybody gets no suffix."""
+    said = sentence(share(permille))
+    return said if said.endswith("everybody") else f"{said} of {of}"
+
+
+def _for_whom(account: Account, failed_probes: int) -> str:
+    felt = account.felt
+    if OUTSIDE in (felt.subject, account.subject) and not felt.is_kept:
+        if felt.permille >= LEAST_PERMILLE:
+            return f"{_so_many(felt.permille, 'all users')}."
+        return "Users: the swarm, which asks as one of them, was not served."
+    if felt.is_kept:
+        return f"{sentence(no_impact(felt))}."
+    if felt.subject:
+        how_many = _so_many(felt.permille, "those") if felt.permille >= LEAST_PERMILLE else "Those"
+        return f"{how_many} who used {felt.subject}."
+    if failed_probes:
+        return f"Some users: {failed_probes} of the agents' probes failed."
+    return f"Whoever needed {account.subject}; there is no data on user impact."
+
+
+def _how_long(told: Postmortem, at: At) -> str:
+    first, began = at(told.began_ms, "%-d %B %Y"), at(told.began_ms, "%H:%M")
+    if told.log_ends_ms:
+        ends = at(told.log_ends_ms, "%H:%M:%S")
+        return f"Since {began} on {first}; the log ends at {ends}, when it was not over."
+    if not told.ended_ms:
+        return f"Since {began} on {first}, and it is not over."
+    last = at(told.ended_ms, "%-d %B %Y")
+    day = "" if last == first else f"{last}, "
+    lasted_ms, felt_ms = told.ended_ms - told.began_ms, told.impact.bad_ms
+    clock = "%H:%M:%S" if lasted_ms < EXACT_MS else "%H:%M"
+    began, end = at(told.began_ms, clock), at(told.ended_ms, f"{clock} %Z")
+    at_least = "" if all(end_ms for _, end_ms in told.impact.bad) else "At least "
+    users = f"{at_least}{span(felt_ms)} for users, " if felt_ms else ""
+    return f"{users}{span(lasted_ms)}{' in all' if users else ''} on {first}, from {began} to {day}{end}."
+
+
+def times_note(told: Postmortem) -> str:
+    """Return a caveat about the accuracy of the incident's times, or "" if there is none."""
+    if not told.times_observed:
+        return f"{sentence(RECEIPT_NOTE)}."
+    if not told.clock_step_ms:
+        return ""
+    direction = "forward" if told.clock_step_ms > 0 else "back"
+    return (
+        f"The clock was set {direction} by {span(abs(told.clock_step_ms))} during the incident. "
+        "Times are by the new clock, and durations are not affected."
+    )
+
+
+def next_steps(told: Postmortem, at: At) -> Block:
+    """Return the table of action items, with a proposed owner and due date for each."""
+    if not told.tasks:
+        return Paragraph("Nothing is left to do.")
+    rows = tuple(
+        (
+            " ".join(filter(None, (it.text, it.command))),
+            it.owner or UNNAMED,
+            at(it.due_ms, "%-d %B") if it.due_ms else "now",
+        )
+        for it in told.tasks
+    )
+    return Table(("what", "who (proposed)", "until (proposed)"), rows)

@@ -1,0 +1,243 @@
+"""Lists, describes and replays the incidents in a ledger file."""
+
+from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime, tzinfo
+from functools import cached_property
+from itertools import accumulate
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.ledger.epoch_file import fleet_in_force
+from engine.core.codec import Malformed
+from engine.core.paths import SIGHTINGS, RunPaths
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import FaultKind
+from engine.incidents.postmortem.as_text import WIDTH
+from engine.incidents.postmortem.builder import tell
+from engine.incidents.postmortem.collector import NOTHING_BESIDE, Gathering
+from engine.incidents.postmortem.impact import Bad, bad_spans
+from engine.incidents.postmortem.index import Index
+from engine.incidents.postmortem.ledger_reader import LedgerFold
+from engine.incidents.postmortem.listing import NOISE, begun
+from engine.incidents.postmortem.log_examples import with_log_examples
+from engine.incidents.postmortem.model import Postmortem
+from engine.incidents.postmortem.probe_evidence import ProbeEvidence, probe_evidence
+from engine.incidents.postmortem.template import Format, write
+from engine.incidents.replay import frames_of
+from engine.incidents.runbooks.instance_search import root_of, runbook_for
+from engine.incidents.state_history import read_beside, read_between
+from engine.notify.summary.formatting import alerted, broke, told_by
+from engine.notify.summary.model import Beside, Cause
+from engine.notify.summary.phrases import UNNAMED_ALERT
+from engine.stream.past_incidents import PastIncident
+from engine.stream.recording import Recording
+from engine.stream.state import ScreenState
+
+BEFORE_MS = 30_000
+AFTER_MS = 15_000
+"""How much state history to include before and after an incident, for comparison."""
+MAX_LEAD_MS = 120_000
+"""Maximum time by which a failed probe may precede an incident that has only times of receipt."""
+MAX_FRAMES = 20_000
+"""Maximum number of states in one replay. Consecutive states share their unchanged rows."""
+MS = 1_000_000
+"""Nanoseconds per millisecond."""
+NOW_MS = 1 << 62
+"""A time that is later than any ledger entry."""
+
+
+def zone_at(at_ms: int) -> tzinfo:
+    """Return this machine's time zone, with the UTC offset that applied at ``at_ms``."""
+    return datetime.fromtimestamp(at_ms / 1_000).astimezone().tzinfo or UTC
+
+
+def ledger_at(place: Path) -> Path:
+    """Return the ledger file in the data directory or drill directory ``place``, or else ``place`` itself."""
+    inside = (RunPaths(place).engine_ledger, place / RunPaths(place).engine_ledger.name)
+    return next((path for path in inside if path.is_file()), place)
+
+
+class Past:
+    """Lists, describes and replays the incidents of one ledger."""
+
+    def __init__(self, ledger: Path, cache: Path | None = None) -> None:
+        """Open the ledger file ``ledger``. ``cache`` is the directory for its index.
+
+        Raises:
+            Malformed: The ledger cannot be used. The message names the file and the fix.
+        """
+        self.ledger = ledger
+        self._fold = LedgerFold(ledger)
+        self._index = Index(self._fold, cache)
+
+    @cached_property
+    def fleet(self) -> Manifest:
+        """The fleet in the ledger's newest epoch."""
+        founding, charters = self._fold.manifest, RunPaths(root_of(self.ledger)).charters
+        return fleet_in_force(charters, self._fold.genesis, founding, Ed25519Verifier())
+
+    @property
+    def began_ms(self) -> int:
+        """The time of the first ledger entry, or 0 if there is none.
+
+        Raises:
+            Malformed: The ledger is damaged.
+        """
+        return next((received_ms for *_, received_ms in self._fold.entries(1, 1)), 0)
+
+    @property
+    def is_copy(self) -> bool:
+        """Whether the ledger is a static copy, such as a drill's. A live ledger is in the engine's subdirectory."""
+        ledger = self.ledger.resolve()
+        return root_of(ledger) == ledger.parent
+
+    def close(self) -> None:
+        """Close the index."""
+        self._index.close()
+
+    def all(self, progress: Callable[[str], None] = lambda _: None) -> Sequence[PastIncident]:
+        """Return all incidents, newest first."""
+        self._index.catch_up(progress)
+        beside, rows = self._beside(), self._index.all()
+        if self._fold.genesis.probe:
+            hold_ms = self.fleet.objective.hold_ms
+            began = begun(rows, bad_spans(self._index.colours()), hold_ms)
+            by_key = {it.key: it for it in began}
+            rows = [by_key[row.key] for row in rows]
+        return [
+            _as_heard(self._from_first_failure(row, beside), beside.get(row.key)) for row in rows
+        ]
+
+    def _from_first_failure(self, row: PastIncident, beside: Mapping[str, Beside]) -> PastIncident:
+        """Return ``row`` with its start moved to the first failed probe, if that was earlier."""
+        found = self._index.incident(row.key)
+        felt = beside.get(row.key, NOTHING_BESIDE).felt
+        since_ms = felt.since_ms if felt is not None and not found.steps else 0
+        if not row.times_observed and row.opened_ms - since_ms > MAX_LEAD_MS:
+            since_ms = 0  # The times of receipt may be those of a later fetch.
+        if not since_ms and (bad := self.probes(row.key).bad) and not self._overlaps(row):
+            since_ms = bad[0][0]
+        return replace(row, opened_ms=min(row.opened_ms, since_ms)) if since_ms else row
+
+    def _overlaps(self, row: PastIncident) -> bool:
+        """Check whether another incident was open when this one opened."""
+        return any(it.status not in NOISE for it in self._index.open_before(row.key))
+
+    @property
+    def failed(self) -> Sequence[Bad] | None:
+        """The periods in which the SLO was violated, or None if the ledger has no probe reports."""
+        colours = self._index.colours()
+        return bad_spans(colours) if colours else None
+
+    def postmortem(self, key: str) -> Postmortem:
+        """Build the postmortem of the incident ``key``.
+
+        Raises:
+            Malformed: There is no such incident, or the ledger is damaged.
+        """
+        self._index.catch_up()
+        replay, last = self._index.before(key)
+        found = self._index.incident(key)
+        is_open = not found.row.closed_ms
+        beside = self._beside().get(key, NOTHING_BESIDE)
+        gathered = Gathering(key, replay.council, replay.epochs, beside)
+        for entry, happenings, at_ms in self._fold.follow(replay, None if is_open else last):
+            gathered.ordered(entry, happenings, found.aligned_ms(entry.sequence_number, at_ms))
+        doubts = list(self._fold.doubts)
+        seen: Sequence[ScreenState] = ()
+        try:
+            end_ms = (gathered.closed_ms or gathered.newest_ms) + AFTER_MS
+            # The engine's history is not aligned across a clock step.
+            seen = () if found.steps else self._seen(gathered.opened_ms - BEFORE_MS, end_ms)
+        except Malformed as error:
+            doubts.append(str(error))
+        runbook = ""
+        try:
+            runbook = runbook_for(self.ledger, self._index.row(key))
+        except Malformed as error:
+            doubts.append(str(error))
+        told = tell(gathered, self._index.colours(), seen, doubts, self.probes(key))
+        ends_ms = gathered.newest_ms if is_open and self.is_copy else 0
+        return replace(
+            told,
+            runbook=runbook,
+            log_ends_ms=ends_ms,
+            times_observed=found.times_observed,
+            clock_step_ms=sum(step_ms for _, step_ms in found.steps),
+        )
+
+    def probes(self, key: str) -> ProbeEvidence:
+        """Return what the agents' probes found during an incident that ``all`` has listed.
+
+        Raises:
+            Malformed: There is no such incident.
+        """
+        found = self._index.incident(key)
+        row, hold_ms = found.row, self._fold.manifest.objective.hold_ms
+        f = self._fold.genesis.f
+        return probe_evidence(found.probes, row.opened_ms, row.closed_ms, f, hold_ms)
+
+    def story(self, key: str, width: int = WIDTH) -> str:
+        """Return the postmortem of ``key`` as plain text wrapped to ``width``, in local time.
+
+        Raises:
+            Malformed: There is no such incident, or the ledger is damaged.
+        """
+        told = with_log_examples(self.postmortem(key), self._fold.path)
+        return write(told, Format.TEXT, zone_at(told.began_ms), width=width)
+
+    def replay(self, key: str) -> Recording:
+        """Return a recording of the UI states from shortly before an incident until it was closed.
+
+        Raises:
+            Malformed: There is no such incident, or the ledger is damaged.
+        """
+        self._index.catch_up()
+        found = self._index.incident(key)
+        row = found.row
+        replay, last = self._index.before(key)
+        from_ms, to_ms = row.opened_ms - BEFORE_MS, (row.closed_ms or NOW_MS) + AFTER_MS
+        stored = list(self._fold.entries(replay.epochs.head[0] + 1, last))
+        # Frames are sorted by time, so no entry may be later than the one after it.
+        backwards = (found.aligned_ms(it.sequence_number, at) for it, _, at in reversed(stored))
+        times = reversed(list(accumulate(backwards, min)))
+        entries = [(it[0], at_ms * MS, at_ms) for it, at_ms in zip(stored, times, strict=True)]
+        seen = self._seen(from_ms, min(to_ms, entries[-1][2] + AFTER_MS))
+        frames = [
+            frame
+            for frame in frames_of(replay, entries, [(it.at_ms * MS, it) for it in seen])
+            if frame.at_ns >= from_ms * MS
+        ]
+        missing = (
+            () if seen else ("the engine's pictures of that time are gone: health is unknown",)
+        )
+        return Recording(str(self._fold.path), tuple(frames[:MAX_FRAMES]), missing=missing)
+
+    def _beside(self) -> Mapping[str, Beside]:
+        path = self._fold.path.with_name(SIGHTINGS)
+        return read_beside(path) if path.is_file() else {}
+
+    def _seen(self, from_ms: int, to_ms: int) -> Sequence[ScreenState]:
+        path = self._fold.path.with_name(SIGHTINGS)
+        return read_between(path, from_ms, to_ms) if path.is_file() else ()
+
+
+def _as_heard(row: PastIncident, beside: Beside | None) -> PastIncident:
+    """Return ``row`` with the title that notifications used.
+
+    That title has the alert's real name, or the cause read from the full log line.
+    """
+    if beside is None:
+        return row
+    over = bool(row.closed_ms)
+    if beside.alerts and row.title.startswith(UNNAMED_ALERT):
+        return replace(row, title=alerted(beside.alerts, over=over))
+    line, heard = next((it for it in beside.lines if it[0] in row.words), ("", ""))
+    if not heard:
+        return row
+    cause = Cause(row.service, FaultKind(row.kind), told=row.told, line=line)
+    exact = replace(cause, told=heard)
+    old, new = (broke(it, over=over) for it in (cause, exact))
+    return replace(row, title=row.title.replace(old, new), told=told_by(exact))

@@ -1,0 +1,140 @@
+"""Applies a ledger file to the state machine, from the first entry or from a saved state."""
+
+import sqlite3
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
+from pathlib import Path
+from typing import NamedTuple
+
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.ledger.archives import Row, looking_at
+from engine.consensus.ledger.byzantine_evidence import convicts
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.state_machine import Council, Happening
+from engine.consensus.state_machine.entry_times import Timestamp, dated
+from engine.core.codec import Malformed, decode
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import Entry
+from engine.incidents.replay import founding_beside
+
+PAGE = 1024
+"""Number of entries read per query. The ledger's writer can continue between queries."""
+
+
+class Step(NamedTuple):
+    """A ledger entry and the events that applying it produced."""
+
+    entry: Entry
+    happenings: Sequence[Happening]
+    received_ms: int
+    """Unix milliseconds: the time that the agents recorded, or else the time of receipt."""
+
+
+class LedgerFold:
+    """Reads a ledger file and applies its entries to a state machine. It never writes to the file."""
+
+    def __init__(self, path: Path) -> None:
+        """Open the ledger file ``path``, and read the policy and the fleet next to it.
+
+        Raises:
+            Malformed: A file cannot be used. The message names it and the fix.
+        """
+        self.path = path
+        if not path.is_file():
+            raise Malformed(
+                f"{path}: there is no ledger here; name a run's folder, or the ledger.sqlite of a run or a drill"
+            )
+        try:
+            with looking_at(path) as (database, _):
+                meta = dict(database.execute("SELECT name, value FROM meta").fetchall())
+            self.genesis = decode(meta.get("genesis", b""), Genesis)
+        except (sqlite3.Error, Malformed, TypeError) as error:
+            raise Malformed(f"{path}: this is no ledger: {error}; take another copy") from None
+        if "begins" in meta:
+            raise Malformed(
+                f"{path}: an agent has forgotten its beginning; the engine's ledger has all of it"
+            )
+        self.rules, self.manifest, self.doubts = founding_beside(path, self.genesis)
+        self._verifier = Ed25519Verifier()
+
+    def replay(self, state: bytes | None = None) -> Replay:
+        """Return a replay positioned before the first entry, or at the saved ``state``.
+
+        Raises:
+            Malformed: The state was saved by another release.
+        """
+        verifier = self._verifier
+        council = Council(self.genesis, self.rules, self.manifest, verifier, convicts(verifier))
+        replay = Replay(council)
+        if state is not None:
+            replay.resume(state)
+        return replay
+
+    def row(self, number: int) -> Row | None:
+        """Return the stored row of entry ``number``, or None if there is none.
+
+        Raises:
+            Malformed: The ledger is damaged.
+        """
+        rows = self._rows(number, 1) if number > 0 else []
+        return rows[0] if rows and rows[0].number == number else None
+
+    def follow(self, replay: Replay, last: int | None = None) -> Iterator[Step]:
+        """Apply and yield the entries after the position of ``replay``, up to ``last`` or the end.
+
+        Raises:
+            Malformed: The ledger is damaged.
+        """
+        return (step for step, _ in self.follow_dated(replay, last))
+
+    def follow_dated(
+        self, replay: Replay, last: int | None = None
+    ) -> Iterator[tuple[Step, Timestamp]]:
+        """Apply entries like ``follow``, and yield each with its timestamp and that timestamp's source.
+
+        Raises:
+            Malformed: The ledger is damaged.
+        """
+        for entry, time, chain in self._dated(replay.epochs.head[0] + 1, last):
+            happenings = replay.apply(entry)
+            if replay.epochs.head != (entry.sequence_number, chain):
+                raise Malformed(
+                    f"{self.path}: entry {entry.sequence_number} does not fit the chain; take another copy"
+                )
+            yield Step(entry, happenings, time.at_ms), time
+
+    def entries(self, first: int, last: int | None = None) -> Iterator[tuple[Entry, bytes, int]]:
+        """Yield the entries from ``first`` to ``last``, each with the chain digest and its time.
+
+        Raises:
+            Malformed: the ledger is damaged.
+        """
+        return ((entry, chain, time.at_ms) for entry, time, chain in self._dated(first, last))
+
+    def newest(self) -> int:
+        """Return the sequence number of the newest entry, or 0 if there is none.
+
+        Raises:
+            Malformed: the ledger is damaged.
+        """
+        upper = 1
+        while self._rows(upper, 1):
+            upper *= 2
+        return bisect_left(range(1, upper), True, key=lambda number: not self._rows(number, 1))
+
+    def _dated(self, first: int, last: int | None) -> Iterator[tuple[Entry, Timestamp, bytes]]:
+        entries = dated(self._stored(first), self.genesis)
+        return takewhile(lambda it: last is None or it[0].sequence_number <= last, entries)
+
+    def _stored(self, first: int) -> Iterator[tuple[Entry, int, bytes]]:
+        while rows := self._rows(first, PAGE):
+            yield from ((decode(row.entry, Entry), row.received_ms, row.chain) for row in rows)
+            first = rows[-1].number + 1
+
+    def _rows(self, first: int, limit: int) -> list[Row]:
+        try:
+            with looking_at(self.path) as (_, shelf):
+                return shelf.rows(first, limit)
+        except (sqlite3.Error, Malformed) as error:
+            raise Malformed(f"{self.path}: {error}") from None

@@ -1,0 +1,116 @@
+"""Builds the rows of the incident list. No I/O."""
+
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from engine.consensus.state_machine import Council, Happening
+from engine.consensus.state_machine.state import Incident, IncidentStatus
+from engine.core.types import Ended, Noted, Remarked
+from engine.incidents.postmortem.impact import Bad, during
+from engine.incidents.views.operation_text import describe
+from engine.notify.summary.builder import Seen, account_of
+from engine.notify.summary.formatting import done, told_by, what
+from engine.stream.past_incidents import PastIncident
+
+MAX_WORDS = 32
+"""Maximum number of searchable texts (notes and log templates) per incident."""
+
+NOISE = frozenset({IncidentStatus.CLAIMED, IncidentStatus.UNFOUNDED})
+"""Statuses of incidents that only one agent has observed."""
+FOREVER_MS = 1 << 62
+
+
+def row_of(
+    incident: Incident,
+    opened_ms: int,
+    closed_ms: int,
+    said: Iterable[str] = (),
+    council: Council | None = None,
+    noted: str = "",
+) -> PastIncident:
+    """Return the list row for ``incident``.
+
+    ``said`` holds the notes that people wrote, and ``noted`` is the newest one. ``council``
+    supplies the actions that were taken outside the swarm.
+    """
+    account = account_of(incident, council, Seen(opened_ms, closed_ms))
+    diagnosis = incident.told_diagnosis
+    suspects = diagnosis.hypotheses if diagnosis is not None else ()
+    seen = (*incident.anomalies, *(it for found in incident.witnesses.values() for it in found))
+    signals = [it.signal for it in seen]
+    services = (
+        *(it.service for it in suspects[:1]),
+        incident.subject,
+        *(name for it in signals for name in (it.service, it.caller) if name),
+    )
+    templates = (it.template for suspect in suspects[:1] for it in suspect.evidence if it.template)
+    return PastIncident(
+        key=incident.key,
+        title=what(account),
+        status=incident.status,
+        opened_ms=opened_ms,
+        closed_ms=closed_ms,
+        service=suspects[0].service if suspects else "",
+        kind=suspects[0].kind if suspects else "",
+        services=tuple(dict.fromkeys(services)),
+        repair=done(account),
+        words=tuple(dict.fromkeys((*said, *templates)))[:MAX_WORDS],
+        told=told_by(account.suspects[0]) if account.suspects else "",
+        noted=noted,
+        is_sure=account.cause is not None,
+    )
+
+
+def begun(rows: Iterable[PastIncident], failed: Sequence[Bad], hold_ms: int) -> list[PastIncident]:
+    """Return ``rows``, with each start moved back to the first failed request, as in the postmortem."""
+    found, until_ms, failed = [], 0, sorted(failed)
+    for row in sorted(rows, key=lambda it: it.opened_ms):
+        # While another incident was open, a failed request cannot be attributed to this one.
+        if until_ms < row.opened_ms:
+            # Skip later failures, for speed: a year has thousands of incidents and failures.
+            before = failed[: bisect_right(failed, (row.closed_ms or FOREVER_MS, FOREVER_MS))]
+            if bad := during(before, row.opened_ms, row.closed_ms, hold_ms):
+                row = replace(row, opened_ms=min(row.opened_ms, bad[0][0]))
+        found.append(row)
+        if row.status not in NOISE:
+            until_ms = max(until_ms, row.closed_ms or FOREVER_MS)
+    return found
+
+
+class Listing:
+    """Follows the log and maintains one list row per incident."""
+
+    def __init__(self, council: Council, rows: dict[str, PastIncident] | None = None) -> None:
+        """Follow the state machine ``council``, starting from the existing ``rows``."""
+        self._council = council
+        self.rows = rows if rows is not None else {}
+        self.changed: set[str] = set()
+        """The keys of rows that were added or changed."""
+
+    def step_clock(self, step_ms: int) -> None:
+        """Move the start of each open incident by a clock step, so that its duration stays true."""
+        for key, row in self.rows.items():
+            if not row.closed_ms:
+                self.rows[key] = replace(row, opened_ms=row.opened_ms + step_ms)
+                self.changed.add(key)
+
+    def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
+        """Update the rows with the events of the next entry."""
+        for it in happenings:
+            incident = self._council.incidents.get(it.incident) if it.incident else None
+            if incident is None or it.kind in ("ignored", "probe-summary"):
+                continue
+            old = self.rows.get(incident.key)
+            opened_ms, closed_ms = (old.opened_ms, old.closed_ms) if old else (received_ms, 0)
+            if it.kind == "closed":
+                closed_ms = max(opened_ms, received_ms)
+            said, noted = (old.words, old.noted) if old else ((), "")
+            if isinstance(it.operation, Noted | Remarked | Ended):
+                said = (*said, describe(it.operation))
+                noted = it.operation.text or noted
+            self.rows[incident.key] = row_of(
+                incident, opened_ms, closed_ms, said, self._council, noted
+            )
+            self.changed.add(incident.key)

@@ -1,0 +1,44 @@
+"""Adds real log lines to a postmortem for human readers. An LLM never receives them."""
+
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.incidents.postmortem.model import Postmortem, Suspect
+from engine.telemetry.log_example_store import FILE_NAME, read_examples
+from engine.telemetry.log_examples import LogExample
+
+
+def with_log_examples(postmortem: Postmortem, ledger: Path) -> Postmortem:
+    """Return ``postmortem`` with log templates replaced by the example lines stored next to ``ledger``."""
+    cause = postmortem.cause
+    examples = read_examples(ledger.with_name(FILE_NAME), postmortem.incident)
+    if not examples:
+        return postmortem
+    uncited = tuple(it for it in examples if not it.is_cited)
+    if cause.suspect is None:
+        return replace(postmortem, log_examples=uncited)
+    cited = (it for reason in cause.suspect.reasons for it in examples if _cites(reason.text, it))
+    return replace(
+        postmortem,
+        log_examples=tuple(dict.fromkeys((*cited, *uncited))),
+        cause=replace(
+            cause,
+            suspect=_with_lines(cause.suspect, examples),
+            less_likely=tuple(_with_lines(it, examples) for it in cause.less_likely),
+        ),
+    )
+
+
+def _cites(reason: str, example: LogExample) -> bool:
+    words, _, quoted = reason.partition(": “")
+    return quoted == f"{example.template}”" and example.service in words.split()
+
+
+def _with_lines(suspect: Suspect, examples: list[LogExample]) -> Suspect:
+    reasons = []
+    for reason in suspect.reasons:
+        line = next((it.line for it in examples if _cites(reason.text, it)), "")
+        words = reason.text.partition(": “")[0]
+        reasons.append(replace(reason, text=f"{words}: “{line}”") if line else reason)
+    return replace(suspect, reasons=tuple(reasons))

@@ -1,0 +1,203 @@
+"""The postmortem data model, which ``main.py incident export --format json`` writes.
+
+Times are Unix milliseconds and durations are milliseconds. A null value means unknown. Texts are
+for human readers.
+"""
+
+import msgspec
+
+from engine.core.types import Certificate
+from engine.notify.summary.model import Account
+from engine.stream.state import TimelineEntry
+from engine.telemetry.log_examples import LogExample
+
+FORMAT = 1
+"""Version of the JSON format. It increases when a field changes meaning, but not for new fields."""
+
+
+class Part(msgspec.Struct, frozen=True):
+    """Base class of the postmortem's immutable structs."""
+
+
+class Times(Part, frozen=True, kw_only=True):
+    """The duration of each stage of an incident."""
+
+    notice_ms: int | None = None
+    """Time from the first failed request to the first agent's report."""
+    decide_ms: int | None = None
+    """Time from the first agent's report to the decision on the last fix that was executed."""
+    mend_ms: int | None = None
+    """Time from the decision on the fix until users were served again."""
+    total_ms: int | None = None
+    """Time from the first symptom until users were served again, or until the incident was closed."""
+
+
+class Impact(Part, frozen=True, kw_only=True):
+    """The user impact, as the SLO probe measured it with its own requests."""
+
+    subject: str = ""
+    """The name of the SLO. Empty if data is missing for all or part of the incident."""
+    bad: tuple[tuple[int, int], ...] = ()
+    """The periods in which the SLO was violated. An end of 0 means that the violation is ongoing."""
+    bad_ms: int = 0
+    """The total duration of the violations, up to the newest ledger entry."""
+    worst_permille: int | None = None
+    """The share of successful requests in the worst second."""
+    shared_with: tuple[str, ...] = ()
+    """Other incidents that were open at the same time and may have caused part of the impact."""
+    signs: tuple[str, ...] = ()
+    """The anomalies that the agents observed."""
+    by_page: bool = False
+    """Whether the impact was measured by the agents' probes of the user-facing URL."""
+    evidence: str = ""
+    """If nothing failed, the measurements that cover the incident: ``3 probes succeeded``."""
+    failed_probes: int = 0
+    """How many of the agents' probes failed, also if they were too few to mark a period as bad."""
+
+
+class Reason(Part, frozen=True, kw_only=True):
+    """One piece of evidence."""
+
+    text: str
+    weight: float
+    """How much this evidence moved the diagnosing agent, in natural-log odds. Negative means against."""
+
+
+class Suspect(Part, frozen=True, kw_only=True):
+    """One suspected cause."""
+
+    text: str
+    service: str
+    kind: str
+    probability: float
+    reasons: tuple[Reason, ...] = ()
+    told: str = ""
+    """The ID of a cause found in the log that is more specific than ``kind``, such as ``certificate-expired``."""
+
+
+class Cause(Part, frozen=True, kw_only=True):
+    """The agents' findings on the cause of the incident."""
+
+    suspect: Suspect | None = None
+    found_by: tuple[str, ...] = ()
+    """The agents that ranked this suspect first."""
+    less_likely: tuple[Suspect, ...] = ()
+    ruled_out: tuple[Suspect, ...] = ()
+    is_sure: bool = True
+    """Whether the suspect is certain enough to be presented as the cause."""
+
+
+class Try(Part, frozen=True, kw_only=True):
+    """One attempt to fix the incident."""
+
+    number: int
+    plan: str
+    """A description of the plan. Empty if there was none."""
+    risk: str = ""
+    accepted_by: tuple[str, ...] = ()
+    rejected_by: tuple[str, ...] = ()
+    approved_by: str = ""
+    """The operator who approved the plan, if it needed approval."""
+    certificate: str = ""
+    """The certificate's digest in hexadecimal. Empty if no certificate was completed."""
+    outcome: str = ""
+    """A description of the attempt's outcome."""
+
+
+class Proof(Part, frozen=True, kw_only=True):
+    """A certificate of the incident, which ``main.py verify`` can check."""
+
+    digest: str
+    signed_by: tuple[str, ...]
+    entry: int
+    """The number of the ledger entry at which the plan was decided."""
+    certificate: Certificate
+
+
+class Moment(Part, frozen=True, kw_only=True):
+    """One line of the timeline. Identical statements by several agents are merged into one."""
+
+    at_ms: int
+    who: tuple[str, ...]
+    text: str
+    entry: int
+    """The number of the first ledger entry that records it, or 0 for a probe measurement."""
+
+
+class Alike(Part, frozen=True, kw_only=True):
+    """An earlier incident with the same suspect."""
+
+    key: str
+    status: str
+    repair: str
+    helped: bool
+
+
+class Task(Part, frozen=True, kw_only=True):
+    """A follow-up action after the incident."""
+
+    text: str
+    command: str = ""
+    """A command that performs the action or helps with it."""
+    owner: str = ""
+    """The proposed owner: the person who acknowledged the incident. Empty if nobody did."""
+    due_ms: int = 0
+    """The proposed due time. 0 means now."""
+
+
+class Graph(Part, frozen=True, kw_only=True):
+    """A per-second time series, as pairs of a time and a value in per mille."""
+
+    name: str
+    points: tuple[tuple[int, int], ...]
+
+
+class Postmortem(Part, frozen=True, kw_only=True):
+    """The complete description of one incident, for readers who were not involved."""
+
+    format: int = FORMAT
+    incident: str
+    cluster: str
+    """The ID, in hexadecimal, of the cluster whose keys signed the records."""
+    title: str
+    status: str
+    summary: str
+    """A summary in two sentences."""
+    began_ms: int
+    """The time of the first symptom: a failed request or an agent's report."""
+    ended_ms: int
+    """When the incident was closed, or 0 while it is open."""
+    entries: tuple[int, int]
+    """The numbers of the first and the last ledger entry about the incident."""
+    times: Times
+    impact: Impact
+    cause: Cause
+    tries: tuple[Try, ...]
+    timeline: tuple[Moment, ...]
+    alike: tuple[Alike, ...]
+    tasks: tuple[Task, ...]
+    certificates: tuple[Proof, ...]
+    record: tuple[TimelineEntry, ...]
+    """The unmerged timeline, with every statement by every author."""
+    left_out: int = 0
+    """Number of timeline entries omitted from ``record`` because of its size limit."""
+    served: tuple[Graph, ...] = ()
+    """Graphs of the probe's share of successful requests."""
+    failing: tuple[Graph, ...] = ()
+    """Graphs of the share of failed requests, one per called service."""
+    runbook: str = ""
+    """The title and path of the user's runbook that matches the incident."""
+    doubts: tuple[str, ...] = ()
+    """Warnings about data that could not be read, and what is missing as a result."""
+    account: Account | None = None
+    """The incident summary used in notifications: pages, outside actions and preceding changes."""
+    meanwhile: tuple[str, ...] = ()
+    """The known causes of concurrent incidents, each with its incident key."""
+    log_ends_ms: int = 0
+    """The end time of a ledger copy in which the incident is still open. Otherwise 0."""
+    log_examples: tuple[LogExample, ...] = ()
+    """The real log lines behind the cause, with their stack traces. Empty in what an LLM receives."""
+    times_observed: bool = False
+    """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
+    clock_step_ms: int = 0
+    """How far the clocks were stepped while it was open. Times are by the clock after the step."""

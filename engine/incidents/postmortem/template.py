@@ -1,0 +1,197 @@
+"""Renders a postmortem as a document, with the built-in template or the user's own. No I/O."""
+
+import textwrap
+from collections.abc import Callable, Iterable
+from datetime import UTC, tzinfo
+from enum import StrEnum
+from functools import partial
+from string import Template
+
+from engine.core.codec import Malformed
+from engine.incidents.postmortem import as_html, as_markdown, as_text
+from engine.incidents.postmortem.blocks import Block
+from engine.incidents.postmortem.escaping import markdown, plain
+from engine.incidents.postmortem.model import Postmortem
+from engine.incidents.postmortem.sections import Sections
+
+
+class Format(StrEnum):
+    """The output format of a document."""
+
+    TEXT = "text"
+    MARKDOWN = "md"
+    HTML = "html"
+
+
+MARKDOWN = """\
+# $headline
+
+$date · $state
+
+$account
+
+## What to do next
+
+$next
+
+---
+
+$facts
+
+## Impact
+
+$impact
+
+$plots
+
+## Cause
+
+$cause
+
+## Timeline
+
+$timeline
+
+## What was tried
+
+$tried
+
+## Proof
+
+$proof
+
+$record
+"""
+TEXT = """\
+$headline  ($incident, $state)
+
+$account
+
+WHAT TO DO NEXT
+
+$next
+
+----------------------------------------
+
+$facts
+
+IMPACT
+
+$impact
+
+$plots
+
+CAUSE
+
+$cause
+
+TIMELINE
+
+$timeline
+
+TRIED
+
+$tried
+
+PROOF
+
+$proof
+"""
+HTML = """\
+<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<title>$title, $date</title>
+<style>
+$style
+</style>
+</head>
+<body>
+<h1>$headline</h1>
+<p class="date">$date · $state</p>
+<div class="account">$account</div>
+<h2>What to do next</h2>
+$next
+<details class="rest">
+<summary>How one knows: times, curves, evidence, timeline and proof</summary>
+$facts
+<h2>Impact</h2>
+$impact
+$plots
+<h2>Cause</h2>
+$cause
+<h2>Timeline</h2>
+$timeline
+<h2>What was tried</h2>
+$tried
+<h2>Proof</h2>
+$proof
+$record
+</details>
+</body>
+</html>
+"""
+_WRITERS: dict[Format, tuple[str, Callable[[str], str], Callable[[Iterable[Block]], str]]] = {
+    Format.TEXT: (TEXT, plain, as_text.render),
+    Format.MARKDOWN: (MARKDOWN, markdown, as_markdown.render),
+    Format.HTML: (HTML, as_html.text, as_html.render),
+}
+
+
+def write(
+    told: Postmortem,
+    form: Format,
+    zone: tzinfo = UTC,
+    template: str | None = None,
+    width: int = as_text.WIDTH,
+) -> str:
+    """Render a postmortem as a document.
+
+    Args:
+        told: The postmortem.
+        form: The output format.
+        zone: The time zone for all times.
+        template: A template to use instead of the built-in one.
+        width: The line width for plain text.
+
+    Raises:
+        Malformed: ``template`` has an unknown placeholder or a stray dollar sign.
+    """
+    standard, text, render = _WRITERS[form]
+    sections = Sections(told, zone)
+    values = {name: text(words) for name, words in sections.texts().items()}
+    if form is Format.TEXT:
+        render = partial(as_text.render, width=width)
+    values |= {name: render(blocks) for name, blocks in sections.blocks().items()}
+    if form is Format.HTML:
+        values["style"] = as_html.STYLE
+    elif form is Format.TEXT:
+        behind = f"  ({values['incident']}, {values['state']})"
+        rest = max(as_text.LEAST, width - len(behind))
+        values["headline"] = textwrap.fill(values["headline"], rest)
+        values["summary"] = textwrap.fill(values["summary"], width)
+    return _filled(standard if template is None else template, values)
+
+
+MAX_DOCUMENT = 64 << 20
+"""Maximum size of a document in characters. It stops a template from repeating sections into gigabytes."""
+
+
+def _filled(template: str, values: dict[str, str]) -> str:
+    found = (it["named"] or it["braced"] or "" for it in Template.pattern.finditer(template))
+    if len(template) + sum(len(values.get(name, "")) for name in found) > MAX_DOCUMENT:
+        raise Malformed(f"filled in it has over {MAX_DOCUMENT >> 20} MiB; name each part once")
+    try:
+        return Template(template).substitute(values)
+    except KeyError as error:
+        name = str(error.args[0])
+        line = template[: template.find(f"${name}")].count("\n") + 1
+        if f"${{{name}}}" in template:
+            line = template[: template.find(f"${{{name}}}")].count("\n") + 1
+        names = ", ".join(sorted(values))
+        raise Malformed(f"line {line}: there is no ${name}; these exist: {names}") from None
+    except ValueError as error:
+        raise Malformed(f"{error}; write $$ for a dollar sign") from None

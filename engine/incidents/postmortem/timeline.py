@@ -1,0 +1,191 @@
+"""Builds a postmortem's timeline, merging identical statements into one line. No I/O."""
+
+from collections.abc import Iterable, Mapping
+
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.consensus.state_machine import Happening
+from engine.consensus.state_machine.state import Incident
+from engine.core.types import (
+    Acknowledged,
+    Acted,
+    Diagnosed,
+    Opened,
+    OutcomeKind,
+    Proposed,
+    Remarked,
+    Told,
+)
+from engine.incidents.postmortem.model import Moment
+from engine.incidents.postmortem.wording import (
+    deed_in_words,
+    listed,
+    sign_in_words,
+)
+from engine.incidents.views.operation_text import action_in_words, actions_in_words, run_in_words
+from engine.notify.summary.builder import Reads, as_quoted, cause_of
+from engine.notify.summary.formatting import broke
+from engine.notify.summary.model import CALLED
+from engine.stream.state import TimelineEntry
+
+TOGETHER_MS = 10_000
+"""Identical statements within this time are merged into one line."""
+_SAID = {
+    "opened": "saw it first: {}",
+    "corroborated": "saw it too",
+    "cited": "named what showed it",
+    "cleared": "heard that what showed it was well again",
+    "eased": "saw it going before anything was done",
+    "warned": "forecast that {}",
+    "diagnosed": "suspected {}",
+    "proposed": "proposed to {}",
+    "approved": "approved the plan",
+    "refused": "refused the plan",
+    "decided": "decided: {}",
+    "asks": "asked people: {}",
+    "certificate": "issued certificate {}",
+    "acted": "reported: {}",
+    "undo-requested": "ordered the undo",
+    "undone": "reported: {}",
+    "worse": "saw it get worse",
+    "recovered": "saw everything back to normal",
+    "taken-over": "took the incident over",
+    "noted": "wrote: {}",
+    "remarked": "wrote: {}",
+    "acknowledged": "looked after it",
+    "ended": "ended it: {}",
+    "explained": "could not: {}",
+    "closed": "closed it: {}",
+    "frozen": "stopped all automation",
+    "thawed": "let automation go on",
+    "convicted": "was proven to have lied: {}",
+    "handed over": "handed it to people: {}",
+    "observed": "{}",
+    "open": "declared an incident: {}",
+    "attempt": "began anew: {}",
+    "undoing": "had the repair undone",
+}
+_VERDICTS = {
+    "accept": "accepted the plan",
+    "reject": "rejected the plan",
+    "abstain": "had no opinion on the plan",
+}
+_SHARED = frozenset(
+    {
+        "corroborated",
+        "worse",
+        "recovered",
+        "accept",
+        "reject",
+        "abstain",
+        "cited",
+        "cleared",
+        "eased",
+    }
+)
+"""The event kinds that several agents report identically."""
+_ANEW = frozenset({"attempt", "undoing", "proposed"})
+"""The event kinds that start a new phase. Statements are not merged across them."""
+
+
+MOST_SIGNS = 2
+
+
+def phrase_of(happening: Happening, incident: Incident, reads: Reads = as_quoted) -> str:
+    """Return a readable phrase for an event, or "" if the default timeline text is good enough."""
+    operation = happening.operation
+    if happening.kind == "open" and happening.incident == incident.key:
+        return f"declared an incident, since {len(incident.witnesses)} agents saw it"
+    if happening.kind == "ignored" or operation is None:
+        return ""
+    match operation:
+        case Opened(key, anomalies) if key == incident.key:
+            seen = [sign_in_words(it) for it in anomalies]
+            more = f" and {len(seen) - MOST_SIGNS} more signs" if len(seen) > MOST_SIGNS else ""
+            return f"saw it first: {', '.join(seen[:MOST_SIGNS])}{more}"
+        case Diagnosed(key, _, (first, *_)) if key == incident.key:
+            sure = f"{first.probability_permille / 10:.0f} %"
+            return f"suspected that {broke(cause_of(first, None, reads), over=True)} ({sure} sure)"
+        case Proposed(key, _, plan) if key == incident.key:
+            return f"proposed to {actions_in_words(plan)}"
+        case Remarked() if operation.incident == incident.key and operation.person:
+            return f"passed on from {_person(operation)}: {operation.text}"
+        case Acknowledged() if operation.incident == incident.key and operation.person:
+            return f"said that {_person(operation)} looked after it"
+        case Told(kind, _, key) if kind == CALLED and key == incident.key:
+            return f"called people by {next((it.text for it in operation.facts), 'some way')}"
+        case Acted():
+            return _deed(operation, incident)
+        case _:
+            return ""
+
+
+def _person(said: Remarked | Acknowledged) -> str:
+    """Return the name of a person who acted through a notification channel, with that channel."""
+    return f"{said.person} ({said.way})" if said.way else said.person
+
+
+def _deed(acted: Acted, incident: Incident) -> str:
+    for attempt in incident.attempts:
+        certificate = attempt.certificate
+        if certificate is None or certificate_digest(certificate.body) != acted.certificate:
+            continue
+        action = certificate.plan.actions[acted.step]
+        if acted.outcome is OutcomeKind.DONE:
+            run = f" (now {run_in_words(acted.generation)})" if acted.generation else ""
+            return f"{deed_in_words(action)}{run}"
+        failed = "did not" if acted.outcome is OutcomeKind.NOT_DONE else "cannot say whether it did"
+        return f"{failed} {action_in_words(action)}"
+    return ""
+
+
+def moments_of(
+    record: Iterable[TimelineEntry], phrases: Mapping[tuple[int, str, str], str]
+) -> list[Moment]:
+    """Build the merged timeline from ``record``, which is in log order.
+
+    ``phrases`` overrides the text of some entries, by entry number, kind and author.
+    """
+    found: list[Moment] = []
+    shared: dict[str, int] = {}
+    for row in record:
+        what = row.outcome if row.kind == "assessed" else row.kind
+        place = shared.get(what)
+        if place is not None and row.at_ms - found[place].at_ms <= TOGETHER_MS:
+            said = found[place]
+            if row.who not in said.who:
+                found[place] = Moment(
+                    at_ms=said.at_ms, who=(*said.who, row.who), text=said.text, entry=said.entry
+                )
+            continue
+        if what in _ANEW:
+            shared.clear()
+        if what in _SHARED:
+            shared[what] = len(found)
+        found.append(
+            Moment(
+                at_ms=row.at_ms,
+                who=_who(row),
+                text=phrases.get((row.sequence_number, row.kind, row.who)) or _text(row),
+                entry=row.sequence_number,
+            )
+        )
+    return found
+
+
+def _who(row: TimelineEntry) -> tuple[str, ...]:
+    return row.about[:1] if row.kind == "convicted" and row.about else (row.who,)
+
+
+def _text(row: TimelineEntry) -> str:
+    if row.kind == "assessed" and row.outcome in _VERDICTS:
+        return _VERDICTS[row.outcome]
+    said = _SAID.get(row.kind)
+    # Start with our own verb, so that untrusted text never begins a table cell.
+    return said.format(row.text).removesuffix(": ") if said else f"{row.kind}: {row.text}"
+
+
+def who_in_words(who: tuple[str, ...], most: int = 3) -> str:
+    """Format a list of names, as in ``detection-1, resolution-1 and 2 more``."""
+    if len(who) <= most:
+        return listed(list(who))
+    return f"{', '.join(who[: most - 1])} and {len(who) - most + 1} more"

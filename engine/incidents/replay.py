@@ -1,0 +1,186 @@
+"""Replays an instance from its ledger, entry by entry, with its message trace and state history.
+
+Incidents, votes, certificates and actions come from the ledger. Messages come from the trace, and
+the fleet's traffic and health from the state history. The last two sources are unverified and
+optional. A replay without them shows less and says so.
+"""
+
+import sqlite3
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.bootstrap import check_pins
+from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules, read_rules
+from engine.consensus.committee import Committee
+from engine.consensus.epochs import Epochs
+from engine.consensus.ledger.archives import looking_at
+from engine.consensus.ledger.byzantine_evidence import convicts
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.state_machine import Council
+from engine.consensus.state_machine.entry_times import dated
+from engine.core.codec import Malformed, decode
+from engine.core.paths import SIGHTINGS, TRACE
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import Entry, TraceEvent
+from engine.incidents.message_trace import read_trace
+from engine.incidents.state_history import read_sightings
+from engine.incidents.views import Projection
+from engine.incidents.views.replay_overlay import Remembered
+from engine.stream.recording import Frame, Progress, Recording
+from engine.stream.state import ScreenState
+from engine.telemetry.sliding_window import SlidingWindow
+
+MAX_FRAMES = 100_000
+"""Maximum number of frames. Only the newest are kept, but the ledger is always applied from its start."""
+MAX_JITTER_MS = 5_000
+"""Maximum amount by which the times of entries and of the state history may be out of order."""
+_PAGE = 512
+
+Stamped = tuple[Entry, int, int]
+"""An entry with its time of receipt, in monotonic nanoseconds and in Unix milliseconds."""
+
+
+def read_recording(ledger: Path, progress: Progress = lambda _: None) -> Recording:
+    """Build a replayable recording from the ledger file ``ledger`` and the files next to it.
+
+    Raises:
+        Malformed: The ledger, its policy or its manifest cannot be used. The message names the file
+            and the fix.
+    """
+    progress(f"reading {ledger}")
+    genesis, entries = read_stamped(ledger)
+    if not entries:
+        raise Malformed(f"{ledger}: this ledger is empty; take one of a run that did something")
+    rules, manifest, doubts = founding_beside(ledger, genesis)
+    missing: list[str] = list(doubts)
+    messages = _beside(ledger, TRACE, "no message is drawn", missing)
+    events = tuple(read_trace(messages)) if messages is not None else ()
+    seen_at = _beside(ledger, SIGHTINGS, "traffic and health are unknown", missing)
+    seen = list(read_sightings(seen_at)) if seen_at is not None else []
+    frames: list[Frame] = []
+    verifier = Ed25519Verifier()
+    replay = Replay(Council(genesis, rules, manifest, verifier, convicts(verifier)))
+    stored = ((entry, received_ms, at_ns) for entry, at_ns, received_ms in entries)
+    entries = [(entry, at_ns, time.at_ms) for entry, time, at_ns in dated(stored, genesis)]
+    for frame in frames_of(replay, entries, seen, events):
+        frames.append(frame)
+        if len(frames) % _PAGE == 0:
+            progress(f"folded {len(frames)} moments")
+    missing = [f"replay: {doubt}" for doubt in missing]
+    frames = [
+        Frame(it.at_ns, replace(it.state, notices=(*it.state.notices, *missing)[:8]))
+        for it in frames[-MAX_FRAMES:]
+    ]
+    return Recording(str(ledger), tuple(frames), events, tuple(missing))
+
+
+def frames_of(
+    replay: Replay,
+    entries: Sequence[Stamped],
+    seen: Sequence[tuple[int, ScreenState]],
+    events: Sequence[TraceEvent] = (),
+) -> Iterator[Frame]:
+    """Yield the UI state after each entry and each state history record, in time order.
+
+    The entries are applied to ``replay``, starting at its current position.
+    """
+    council = replay.council
+    projection = Projection(council, SlidingWindow(council.manifest), after=replay.epochs)
+    remembered = Remembered(council.genesis)
+    moments: list[tuple[int, Stamped | ScreenState | TraceEvent]] = [
+        *((stamped[1], stamped) for stamped in entries),
+        *((at_ns, state) for at_ns, state in seen),
+    ]
+    if not seen:
+        # Without the state history, derive the agents' vitals from their status messages.
+        moments += [(event.received_ns, event) for event in events if event.kind == "status"]
+    moments.sort(key=lambda moment: moment[0])
+    now_ms = entries[0][2] if entries else seen[0][1].at_ms if seen else 0
+    for at_ns, what in moments:
+        match what:
+            case TraceEvent():
+                projection.heard(remembered.vitals(what), now_ms)
+                continue
+            case ScreenState():
+                now_ms = _advanced(now_ms, what.at_ms)
+                remembered.see(what)
+            case (entry, _, received_ms):
+                now_ms = _advanced(now_ms, received_ms)
+                projection.ordered(entry, replay.apply(entry), received_ms)
+                if not seen:
+                    for vitals in remembered.voters(entry):
+                        projection.heard(vitals, now_ms)
+        yield Frame(at_ns, remembered.beside(projection.state(now_ms), now_ms))
+
+
+def _advanced(now_ms: int, at_ms: int) -> int:
+    """Return the replay's next time: it ignores jitter, but follows a clock that was set back."""
+    return now_ms if 0 < now_ms - at_ms < MAX_JITTER_MS else at_ms
+
+
+# --- Files ----------------------------------------------------------------------------------------
+
+
+def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
+    """Read a ledger's genesis and its timestamped entries, and check the hash chain.
+
+    Raises:
+        Malformed: The ledger is missing or damaged.
+    """
+    if not path.is_file():
+        raise Malformed(
+            f"{path}: there is no ledger here; name the ledger.sqlite of a run or a drill"
+        )
+    try:
+        with looking_at(path) as (database, shelf):
+            row = database.execute("SELECT value FROM meta WHERE name='genesis'").fetchone()
+            rows = [(it.entry, it.chain, it.received_ns, it.received_ms) for it in shelf.pages()]
+        genesis = decode(row[0] if row is not None else b"", Genesis)
+        epochs = Epochs(Committee(genesis, Ed25519Verifier()))
+        entries: list[Stamped] = []
+        at_ns = 0
+        for number, (blob, kept, received_ns, received_ms) in enumerate(rows, 1):
+            entry = decode(blob, Entry)
+            epochs.take(entry)
+            if epochs.head != (number, kept):
+                raise Malformed(f"entry {number} does not fit the chain")
+            # Keep the log's order, even if a reboot reset the monotonic clock.
+            at_ns = max(at_ns, received_ns)
+            entries.append((entry, at_ns, received_ms))
+    except (sqlite3.DatabaseError, Malformed, TypeError, OverflowError) as error:
+        raise Malformed(f"{path}: this is no whole ledger: {error}; take another copy") from None
+    return genesis, entries
+
+
+def founding_beside(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest, list[str]]:
+    """Read the policy and manifest from the ledger's directory or its parent.
+
+    Also return a list of warnings, which is non-empty if they do not match the genesis.
+
+    Raises:
+        Malformed: The files are missing.
+    """
+    folder = ledger.absolute().parent
+    for place in (folder, folder.parent):
+        policy, fleet = place / "policy.toml", place / "fleet.toml"
+        if policy.is_file() and fleet.is_file():
+            try:
+                return *check_pins(genesis, policy, fleet), []
+            except Malformed:
+                doubt = "policy, catalogue or fleet are not those that the genesis pins"
+                return read_rules(policy), read_manifest(fleet), [doubt]
+    raise Malformed(
+        f"{ledger}: no policy.toml and fleet.toml beside it; copy them there from its run"
+    )
+
+
+def _beside(ledger: Path, name: str, without: str, missing: list[str]) -> Path | None:
+    path = ledger.absolute().parent / name
+    if path.is_file():
+        return path
+    missing.append(f"{name} does not lie beside the ledger: {without}")
+    return None

@@ -1,0 +1,143 @@
+"""Local text embedding model. It requires the ``meaning`` extra.
+
+The model is loaded from a directory, or downloaded once from huggingface.co. Later searches use no network.
+"""
+
+import os
+import re
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from engine.core.codec import Malformed
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+WEIGHTS = ("onnx/model_quantized.onnx", "model_quantized.onnx", "onnx/model.onnx", "model.onnx")
+"""Possible paths of the weights in a model's directory. The small 8-bit files are preferred."""
+WORDS = "tokenizer.json"
+MOST_TOKENS = 256
+"""Maximum number of tokens per text. all-MiniLM-L6-v2 was not trained on longer inputs."""
+MOST_CHARACTERS = 8_000
+MOST_BYTES = 1 << 30
+"""Maximum size of a model file.
+
+A larger model would take memory from the services on the same host.
+"""
+ANSWERS_S = 10.0
+_NAME = re.compile(r"[\w-][\w.-]{0,95}/[\w-][\w.-]{0,95}")
+
+
+class Encoder:
+    """A text embedding model that runs on ONNX Runtime."""
+
+    def __init__(self, folder: Path, weights: str) -> None:
+        """Load the model from the directory ``folder``.
+
+        Raises:
+            Malformed: The extra is not installed, or the files are not an embedding model.
+        """
+        # onnxruntime reads this at import; without it, it queues usage events for upload.
+        os.environ["ORT_DISABLE_TELEMETRY"] = "1"
+        try:
+            import onnxruntime
+            from tokenizers import Tokenizer
+        except ImportError:
+            raise Malformed("the extra meaning is not installed: main.py doctor says how") from None
+        for file in (folder / weights, folder / WORDS):
+            if file.stat().st_size > MOST_BYTES:
+                raise Malformed(f"its {file.name} has more than {MOST_BYTES >> 30} GiB")
+        options: Any = onnxruntime.SessionOptions()
+        # Leave the other cores to the monitored services.
+        options.intra_op_num_threads = options.inter_op_num_threads = 1
+        options.log_severity_level = 4
+        try:
+            self._words: Any = Tokenizer.from_file(str(folder / WORDS))
+            self._words.no_padding()
+            self._words.enable_truncation(MOST_TOKENS)
+            self._model: Any = onnxruntime.InferenceSession(
+                str(folder / weights), options, providers=["CPUExecutionProvider"]
+            )
+            self._takes = {it.name for it in self._model.get_inputs()}
+            self.vector("")
+        except Exception as error:  # The two libraries' exceptions have no common base class.
+            why = str(error).partition("\n")[0][:200]
+            raise Malformed(f"it makes no vectors of texts: {why}") from None
+
+    def vector(self, text: str) -> "NDArray[np.float32]":
+        """Return the embedding of ``text`` as a unit vector, so a dot product gives the similarity."""
+        ids = np.array([self._words.encode(text[:MOST_CHARACTERS]).ids], np.int64)
+        given = {
+            "input_ids": ids,
+            "attention_mask": np.ones_like(ids),
+            "token_type_ids": np.zeros_like(ids),
+        }
+        found = self._model.run(None, {name: given[name] for name in self._takes})[0][0].mean(0)
+        vector: NDArray[np.float32] = (found / np.linalg.norm(found)).astype(np.float32)
+        return vector
+
+
+def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> Encoder:
+    """Load ``model``, which is a directory or a model name on huggingface.co.
+
+    A download is reported through ``tell``.
+
+    Raises:
+        Malformed: The model cannot be loaded. The message is a single line.
+    """
+    folder = Path(model).expanduser()
+    if folder.is_dir():
+        weights = next((it for it in WEIGHTS if (folder / it).is_file()), None)
+        if weights is None or not (folder / WORDS).is_file():
+            raise Malformed(f"the folder lacks {WORDS} or {WEIGHTS[0]}")
+        return Encoder(folder, weights)
+    if not _NAME.fullmatch(model):
+        raise Malformed("no folder, and no name like Xenova/all-MiniLM-L6-v2")
+    return Encoder(_fetched(model, tell), WEIGHTS[0])
+
+
+def _fetched(name: str, tell: Callable[[str], None]) -> Path:
+    """Return the local directory of the model ``name``, downloading it on first use."""
+    os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"
+    try:
+        from huggingface_hub import hf_hub_download
+        from huggingface_hub.utils import logging
+        from huggingface_hub.utils.tqdm import disable_progress_bars
+    except ImportError:
+        raise Malformed("the extra meaning is not installed: main.py doctor says how") from None
+    disable_progress_bars()
+    logging.set_verbosity_error()
+    found = ""
+    for file in (WORDS, WEIGHTS[0]):
+        try:
+            found = hf_hub_download(name, file, local_files_only=True)
+        except OSError:
+            hub = _hub_with(name, file)
+            tell(f"fetching {name} from {hub}, once")
+            try:
+                found = hf_hub_download(name, file)
+            except Exception as error:  # Includes HTTP library errors, which vary by version.
+                why = f"its download from {hub} broke off ({type(error).__name__}): search again"
+                raise Malformed(why) from None
+    return Path(found).parents[1]
+
+
+def _hub_with(name: str, file: str) -> str:
+    """Check that the hub has ``file``, and return the hub's host name.
+
+    This check makes a single request, whereas a failing download would retry for half a minute.
+    """
+    from huggingface_hub import constants, errors, get_hf_file_metadata, hf_hub_url
+
+    hub: str = constants.ENDPOINT.partition("://")[2]
+    try:
+        get_hf_file_metadata(hf_hub_url(name, file), timeout=ANSWERS_S)
+    except (errors.RepositoryNotFoundError, errors.EntryNotFoundError):
+        raise Malformed(f"{hub} has no such model with a {file}") from None
+    except Exception:  # Includes HTTP library errors, which vary by version.
+        why = f"{hub} cannot be reached or refuses it; name a folder that has its files"
+        raise Malformed(why) from None
+    return hub

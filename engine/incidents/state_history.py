@@ -1,0 +1,292 @@
+"""The state history: the engine's per-second view of the fleet and the swarm, stored for replay.
+
+The log records claims, decisions and actions, but never telemetry. The engine stores traffic,
+health and the agents' phases next to it, so that a replay can show them too. Like the message
+trace, this data is bounded, unverified and only for display.
+"""
+
+import sqlite3
+import zlib
+from bisect import bisect_left, bisect_right
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.core.codec import Malformed
+from engine.core.io.files import begin_anew, open_or_begin
+from engine.core.io.sqlite_files import reading
+from engine.incidents.views.report import Run
+from engine.notify.summary.model import Alert, Beside, Commits, Felt
+from engine.stream.state import ScreenState
+
+EVERY_MS = 1_000
+MAX_KEPT = 7_200
+"""Number of recent records kept: two hours, about 6 MB."""
+MAX_OF_INCIDENTS = 7_200
+"""Number of older records kept because an incident was open: another two hours, about 50 incidents."""
+AROUND = 30
+"""Number of records before and after an incident that are kept with it, for comparison."""
+LONGEST = 900
+"""Maximum number of records per incident. One that waits hours for a person changes little after that."""
+MAX_BYTES = 1 << 20
+"""Maximum uncompressed size of one record. A swarm of 500 agents takes 150 kB."""
+ROW_BYTES = MAX_BYTES + (1 << 16)
+_SCHEMA = """
+CREATE TABLE IF NOT EXISTS sightings (
+    id INTEGER PRIMARY KEY, seen_ns INTEGER NOT NULL, state BLOB NOT NULL
+) STRICT;
+CREATE TABLE IF NOT EXISTS runs (
+    id INTEGER PRIMARY KEY, seen_ms INTEGER NOT NULL, service TEXT NOT NULL, pid INTEGER NOT NULL,
+    release TEXT NOT NULL
+) STRICT;
+CREATE TABLE IF NOT EXISTS incidents (
+    incident TEXT PRIMARY KEY, first INTEGER NOT NULL, last INTEGER NOT NULL
+) STRICT;
+CREATE TABLE IF NOT EXISTS beside (
+    id INTEGER PRIMARY KEY, incident TEXT NOT NULL, what TEXT NOT NULL, text TEXT NOT NULL,
+    about TEXT NOT NULL, UNIQUE (incident, what, text, about)
+) STRICT;
+"""
+MAX_BESIDE = 5_000
+"""Maximum number of stored incident details, such as alert names and causes read from log lines."""
+_ALERT, _LINE, _COMMITS, _FELT = "alert", "line", "commits", "felt"
+MAX_RUNS = 10_000
+"""Maximum number of stored process and release changes: months of them, in half a megabyte."""
+_encoder = msgspec.msgpack.Encoder()
+_decoder = msgspec.msgpack.Decoder(ScreenState)
+
+
+class Sightings:
+    """Stores one UI state per second and, for longer, each service's process changes. The oldest are dropped."""
+
+    def __init__(self, path: Path) -> None:
+        """Open the file at ``path``. A damaged file is replaced, since the history is not evidence."""
+        self._path = path
+        self._db = open_or_begin(path, _SCHEMA)
+        self._kept_ms = -EVERY_MS
+        self._beside: set[tuple[str, str, str, str]] = set()
+        self.dropped = 0
+        """Number of records that could not be stored."""
+        self._runs: dict[str, tuple[int, str]] = {
+            service: (pid, release)
+            for service, pid, release in self._db.execute(
+                "SELECT service, pid, release FROM runs ORDER BY id"
+            )
+        }
+
+    def see(self, state: ScreenState, now_ns: int) -> None:
+        """Store the parts of ``state`` that are not in the log, at most once a second."""
+        now_ms = now_ns // 1_000_000
+        if now_ms - self._kept_ms < EVERY_MS:
+            return
+        self._kept_ms = now_ms
+        try:
+            newest = self._db.execute(
+                "INSERT INTO sightings (seen_ns, state) VALUES (?, ?)", (now_ns, _packed(state))
+            ).lastrowid
+            assert newest is not None, "SQLite numbers every row"
+            self._keep_incident(state, newest)
+            self._forget(newest)
+            self._keep_runs(state)
+        except sqlite3.OperationalError:
+            self.dropped += 1
+        except sqlite3.DatabaseError:
+            self.dropped += 1
+            self._db = begin_anew(self._db, self._path, _SCHEMA)
+            self._runs.clear()
+
+    def _keep_incident(self, state: ScreenState, newest: int) -> None:
+        """Mark the newest record as part of the displayed incident, until shortly after that closes."""
+        incident = state.incident
+        if incident is None:
+            return
+        if incident.closed_ms and state.at_ms - incident.closed_ms > 1_000 * AROUND:
+            return
+        self._db.execute(
+            "INSERT INTO incidents VALUES (?, ?, ?) ON CONFLICT (incident) DO UPDATE "
+            "SET last = min(excluded.last, first + ?)",
+            (incident.key, max(1, newest - AROUND), newest, LONGEST),
+        )
+
+    def _forget(self, newest: int) -> None:
+        """Delete old records: those outside incidents at once, and those of incidents later."""
+        old = newest - MAX_KEPT
+        self._db.execute(
+            "DELETE FROM sightings WHERE id = ? AND NOT EXISTS "
+            "(SELECT 1 FROM incidents WHERE sightings.id BETWEEN first AND last)",
+            (old,),
+        )
+        if newest % AROUND:
+            return
+        kept = "SELECT id FROM sightings WHERE id <= ? ORDER BY id DESC LIMIT 1 OFFSET ?"
+        oldest = self._db.execute(kept, (old, MAX_OF_INCIDENTS)).fetchone()
+        if oldest is not None:
+            self._db.execute("DELETE FROM sightings WHERE id <= ?", oldest)
+            self._db.execute("DELETE FROM incidents WHERE last <= ?", oldest)
+
+    def _keep_runs(self, state: ScreenState) -> None:
+        """Store a row for each service whose process or release has changed."""
+        for row in state.services.values():
+            run = (row.pid, row.release)
+            if not row.pid or self._runs.get(row.name) == run:
+                continue
+            self._db.execute(
+                "INSERT INTO runs (seen_ms, service, pid, release) VALUES (?, ?, ?, ?)",
+                (state.at_ms, row.name, *run),
+            )
+            self._db.execute(
+                "DELETE FROM runs WHERE id <= (SELECT MAX(id) FROM runs) - ?", (MAX_RUNS,)
+            )
+            self._runs[row.name] = run
+
+    def keep_beside(self, by_incident: Mapping[str, Beside]) -> None:
+        """Store the incident details that the log lacks: alert names, log causes, commits and user impact."""
+        rows = [
+            (key, what, *pair)
+            for key, it in by_incident.items()
+            for what, pairs in (
+                (_ALERT, [(alert.name, alert.service) for alert in it.alerts]),
+                (_LINE, it.lines),
+                (_COMMITS, [(_in_json(one), one.service) for one in it.commits]),
+                (_FELT, [] if it.felt is None else [(_in_json(it.felt), it.felt.subject)]),
+            )
+            for pair in pairs
+        ]
+        if self._beside.issuperset(rows):
+            return
+        self._beside = set(rows)
+        try:
+            self._db.executemany(
+                "INSERT OR IGNORE INTO beside (incident, what, text, about) VALUES (?, ?, ?, ?)",
+                rows,
+            )
+            self._db.execute(
+                "DELETE FROM beside WHERE id <= (SELECT MAX(id) FROM beside) - ?", (MAX_BESIDE,)
+            )
+        except sqlite3.DatabaseError:
+            self.dropped += 1
+
+    def close(self) -> None:
+        """Close the file."""
+        self._db.close()
+
+
+def read_sightings(path: Path) -> Iterator[tuple[int, ScreenState]]:
+    """Yield the last two hours of records, oldest first, each with its CLOCK_MONOTONIC nanoseconds.
+
+    Raises:
+        Malformed: The file is missing or damaged. The message names it.
+    """
+    with _reading(path) as database:
+        rows = database.execute(
+            "SELECT seen_ns, state FROM sightings WHERE id > "
+            "(SELECT coalesce(max(id), 0) FROM sightings) - ? ORDER BY id",
+            (MAX_KEPT,),
+        )
+        for seen_ns, blob in rows:
+            yield int(seen_ns), _unpacked(blob)
+
+
+def read_between(path: Path, from_ms: int, to_ms: int) -> list[ScreenState]:
+    """Return the stored records between two Unix times in milliseconds, oldest first, however old they are.
+
+    Raises:
+        Malformed: The file is missing or damaged. The message names it.
+    """
+    with _reading(path) as database:
+        numbers = [number for (number,) in database.execute("SELECT id FROM sightings ORDER BY id")]
+
+        def at_ms(number: int) -> int:
+            found = database.execute("SELECT state FROM sightings WHERE id = ?", (number,))
+            return _unpacked(found.fetchone()[0]).at_ms
+
+        first = bisect_left(numbers, from_ms, key=at_ms)
+        last = bisect_right(numbers, to_ms, lo=first, key=at_ms)
+        if first == last:
+            return []
+        rows = database.execute(
+            "SELECT state FROM sightings WHERE id BETWEEN ? AND ? ORDER BY id",
+            (numbers[first], numbers[last - 1]),
+        )
+        return [_unpacked(blob) for (blob,) in rows]
+
+
+def read_last(path: Path, span_ms: int) -> list[ScreenState]:
+    """Return the newest record and those up to ``span_ms`` before it, oldest first.
+
+    Raises:
+        Malformed: The file is missing or damaged. The message names it.
+    """
+    found: list[ScreenState] = []
+    with _reading(path) as database:
+        for (blob,) in database.execute("SELECT state FROM sightings ORDER BY id DESC"):
+            state = _unpacked(blob)
+            if found and found[0].at_ms - state.at_ms > span_ms:
+                break
+            found.append(state)
+    return found[::-1]
+
+
+@contextmanager
+def _reading(path: Path) -> Generator[sqlite3.Connection]:
+    """Open a consistent read-only view of the file, and convert any damage into ``Malformed``."""
+    try:
+        with reading(path, ROW_BYTES) as database:
+            yield database
+    except (sqlite3.DatabaseError, msgspec.DecodeError, zlib.error, TypeError, ValueError) as error:
+        raise Malformed(f"{path}: no sightings of an engine: {error}") from None
+
+
+def read_runs(path: Path) -> list[Run]:
+    """Return all recorded process changes of services, oldest first. Empty if the file is unreadable."""
+    try:
+        with reading(path, ROW_BYTES) as database:
+            rows = database.execute("SELECT seen_ms, service, pid, release FROM runs ORDER BY id")
+            return [Run(*row) for row in rows]
+    except sqlite3.DatabaseError:
+        return []
+
+
+def read_beside(path: Path) -> dict[str, Beside]:
+    """Return the stored details of each incident that the log lacks. Empty if the file is unreadable."""
+    found: dict[str, Beside] = {}
+    try:
+        with reading(path, ROW_BYTES) as database:
+            rows = database.execute("SELECT incident, what, text, about FROM beside ORDER BY id")
+            for incident, what, text, about in rows:
+                it = found.get(incident, Beside())
+                if what == _ALERT:
+                    it = replace(it, alerts=(*it.alerts, Alert(text, about)))
+                elif what == _LINE:
+                    it = replace(it, lines=(*it.lines, (text, about)))
+                elif what == _FELT:
+                    it = replace(it, felt=msgspec.json.decode(text, type=Felt))
+                else:
+                    between = msgspec.json.decode(text, type=Commits)
+                    it = replace(it, commits=(*it.commits, between))
+                found[incident] = it
+    except (sqlite3.DatabaseError, msgspec.DecodeError):
+        return {}
+    return found
+
+
+def _in_json(it: Commits | Felt) -> str:
+    return msgspec.json.encode(it).decode()
+
+
+def _packed(state: ScreenState) -> bytes:
+    """Compress the parts of a state that are not in the log, with only the newest second of SLO history."""
+    slo = state.slo and replace(state.slo, history=state.slo.history[-1:])
+    seen = replace(state, slo=slo, incident=None, timeline=(), ledger=())
+    return zlib.compress(_encoder.encode(seen), 1)
+
+
+def _unpacked(blob: bytes) -> ScreenState:
+    packer = zlib.decompressobj()
+    data = packer.decompress(blob, MAX_BYTES)
+    if packer.unconsumed_tail or not packer.eof:
+        raise Malformed(f"a sighting is cut off, or has over {MAX_BYTES} bytes")
+    return _decoder.decode(data)

@@ -1,0 +1,47 @@
+"""The reasons of failed probes and health checks, for notifications and the console. No I/O."""
+
+from collections.abc import Iterator
+
+from engine.consensus.state_machine.state import Incident
+from engine.notify.engine_status import Fact
+from engine.notify.summary.model import Account
+from engine.telemetry.probe_failures import HEALTH_CHECK, PROBE, REFUSED, TIMEOUT, CheckFailure
+from engine.telemetry.sliding_window import SlidingWindow
+
+MAX_CHECKS = 3
+
+
+def failed_checks(
+    incident: Incident, account: Account, window: SlidingWindow | None
+) -> Iterator[Fact]:
+    """Yield one fact with the failed checks that concern ``incident``, if there are any."""
+    suspects = account.suspects[:1]
+    found = [f"{it.service} {it.check}" for it in suspects if it.check]
+    if window is not None:
+        services: set[str] = {it.signal.service for it in incident.anomalies}
+        services.update(it.service for it in suspects)
+        is_about_users = bool(account.felt.subject) and not account.felt.is_kept
+        found += [
+            f"{it.service} {it.text}"
+            for it in window.check_failures.current()
+            if (it.service in services or (it.check == PROBE and is_about_users))
+            and not _is_outdated(it, window)
+        ]
+    if found:
+        yield Fact("Failed check", "; ".join(list(dict.fromkeys(found))[:MAX_CHECKS]))
+
+
+def _is_outdated(failure: CheckFailure, window: SlidingWindow) -> bool:
+    """Check whether a health check got no answer during a start, and the service has answered since."""
+    view = window.life(failure.service)
+    is_unanswered = failure.check == HEALTH_CHECK and failure.reason in (REFUSED, TIMEOUT)
+    return is_unanswered and view is not None and failure.at_ms < view.erring_ms
+
+
+def with_failed_check(note: str, window: SlidingWindow, service: str, now_ms: int) -> str:
+    """Return the console's ``note`` about ``service`` with the reason of its failed check."""
+    failures = window.check_failures.current(now_ms, service)
+    failure = next((it for it in failures if not _is_outdated(it, window)), None)
+    if failure is None or window.dead_for(service, now_ms)[0]:
+        return note
+    return f"{note} ({failure.text})" if note else failure.text

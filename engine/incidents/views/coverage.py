@@ -1,0 +1,160 @@
+"""Reports which services have no telemetry at the moment, and why. No I/O.
+
+A source that was never configured is not an error. But the user must be able to tell whether a
+service's row is empty for lack of data or because the service is healthy.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import ServiceSpec
+from engine.core.types import Generation, RestartService, ServiceName
+from engine.remediation.resources.bindings import Binding, action_by
+from engine.stream.state import Health, ServiceRow, SourceRow
+from engine.telemetry.shedding import TOO_MUCH
+from engine.telemetry.sliding_window import SlidingWindow
+from engine.telemetry.source_register import SourceRegister, SourceState
+
+HEARD_WITHIN_MS = 8_000
+LOGS_WITHIN_MS = 120_000
+TOLD_EVERY_MS = 5_000
+"""A source's last-seen time is rounded down to this, so that rows do not change on every refresh."""
+MOST_SILENT = 2
+"""Maximum number of silent sources named in notices. The rest are only counted."""
+MOST_NAMED = 3
+"""Maximum number of services named in a notice. The rest are only counted."""
+
+
+def blind_spots(window: SlidingWindow, bound: Collection[str], now_ms: int) -> list[str]:
+    """Return notices that explain why some services' state is unknown. Empty if all states are known.
+
+    ``bound`` lists the services that have a resource binding in the settings.
+    """
+    if window.awaits_all:
+        return ["the engine's telemetry is stale"] if _has_gone_blind(window, now_ms) else []
+    unknown = [it for it in window.manifest.service if not window.knows_status(it.name, now_ms)]
+    never = [it for it in unknown if it.name not in bound and not it.place]
+    # Right after startup, no status has arrived yet.
+    awaited = window.watched_ms(now_ms) >= HEARD_WITHIN_MS
+    silent = [it for it in unknown if it.name in bound and not it.place and awaited]
+    found = []
+    if never:
+        found.append(f"no status of {_named(never)}: nothing is configured that gives it")
+    away = [it for it in unknown if it.place and awaited]
+    for place in dict.fromkeys(it.place for it in away):
+        here = [it for it in away if it.place == place]
+        found.append(f"no status of {_named(here)}: {place} is not heard")
+    if silent:
+        found.append(f"no status of {_named(silent)}: what runs it does not answer")
+    return found
+
+
+def covered(
+    rows: Mapping[str, ServiceRow],
+    window: SlidingWindow,
+    resources: Mapping[str, Binding],
+    now_ms: int,
+) -> dict[str, ServiceRow]:
+    """Return ``rows`` with each service's active signals and what can restart it. Demo rows are unchanged."""
+    if window.awaits_all:
+        return dict(rows)
+    in_calls = _in_calls(window, now_ms)
+    return {
+        name: replace(
+            row,
+            seen_by=""
+            if row.place and row.health is Health.UNKNOWN
+            else ", ".join(signs(window, ServiceName(name), now_ms, in_calls)),
+            mended_by=_hands(row) or (_mender(resources[name]) if name in resources else ""),
+        )
+        for name, row in rows.items()
+    }
+
+
+def _hands(row: ServiceRow) -> str:
+    return f"hands at {row.place}" if row.place else ""
+
+
+def _in_calls(window: SlidingWindow, now_ms: int) -> frozenset[str]:
+    """Return the services that are the caller or callee of a call with recent telemetry."""
+    return frozenset(it for link in window.links if window.hears_link(link, now_ms) for it in link)
+
+
+def signs(
+    window: SlidingWindow,
+    service: ServiceName,
+    now_ms: int,
+    in_calls: Collection[str] | None = None,
+) -> list[str]:
+    """Return the kinds of telemetry that currently cover ``service`` and would reveal a failure.
+
+    ``in_calls`` is the set of services with recent call telemetry, if the caller has already computed it.
+    """
+    if in_calls is None:
+        in_calls = _in_calls(window, now_ms)
+    found = {
+        "status": window.knows_status(service, now_ms),
+        "health": bool(window.answers(service, now_ms - HEARD_WITHIN_MS, now_ms)),
+        "calls": service in in_calls,
+        "logs": window.logged_ms(service) >= now_ms - LOGS_WITHIN_MS,
+        "alerts": bool(window.alerts(service)),
+    }
+    return [sign for sign, is_there in found.items() if is_there]
+
+
+def source_rows(register: SourceRegister, now_ms: int) -> dict[str, SourceRow]:
+    """Return a UI row for each telemetry source."""
+    return {
+        it.name: SourceRow(
+            it.name,
+            _health_of(it),
+            it.spoke_ms // TOLD_EVERY_MS * TOLD_EVERY_MS,
+            it.taken,
+            it.left_out,
+            it.why,
+            it.unread,
+            it.setting,
+        )
+        for it in register.states(now_ms)
+    }
+
+
+def silent_sources(rows: Mapping[str, SourceRow]) -> list[str]:
+    """Return notices about sources that are unexpectedly silent or are shedding telemetry."""
+    if any(row.health is Health.WARN and TOO_MUCH in row.why for row in rows.values()):
+        return [f"telemetry is shed: {TOO_MUCH}; alerts are all taken", *_silent(rows)]
+    return _silent(rows)
+
+
+def _silent(rows: Mapping[str, SourceRow]) -> list[str]:
+    silent = [row for row in rows.values() if row.health is Health.BROKEN]
+    found = [f"{row.name} is silent: {row.why}" for row in silent[:MOST_SILENT]]
+    more = len(silent) - MOST_SILENT
+    return [*found, f"{more} more sources are silent"] if more > 0 else found
+
+
+def _health_of(source: SourceState) -> Health:
+    if source.speaks is None:
+        return Health.WARN if source.loses else Health.UNKNOWN
+    if not source.speaks:
+        return Health.BROKEN
+    return Health.WARN if source.loses or source.warns else Health.OK
+
+
+def _mender(binding: Binding) -> str:
+    """Return the binding type that restarts a service, or "" if the service is only monitored."""
+    restart = RestartService(ServiceName(""), Generation(0, 0, ""))
+    is_watched_only = action_by(binding, restart).startswith("nothing")
+    return "" if is_watched_only else str(binding.__struct_config__.tag)
+
+
+def _has_gone_blind(window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether telemetry arrived earlier and has now stopped."""
+    return bool(window.watched_ms(now_ms)) and window.is_stale(now_ms)
+
+
+def _named(services: Sequence[ServiceSpec]) -> str:
+    names = ", ".join(service.name for service in services[:MOST_NAMED])
+    more = len(services) - MOST_NAMED
+    return f"{names} and {more} more" if more > 0 else names

@@ -1,0 +1,120 @@
+"""What the engine itself sees failing while an incident is open. No I/O.
+
+An escalated incident is not diagnosed again, and agents attribute nearby symptoms to it. A second fault
+would stay hidden behind it, so the notifier gets these failures beside the diagnosis.
+"""
+
+from collections.abc import Iterator
+
+from engine.agents.logged_causes import insists, line_of_cause
+from engine.agents.recovery import is_outside
+from engine.agents.scope import causes_of, joined_services, scope_of, seen_first
+from engine.consensus.state_machine import Council, IncidentStatus
+from engine.consensus.state_machine.state import Incident
+from engine.core.types import ServiceName
+from engine.notify.engine_status import Failure
+from engine.notify.summary.impact import Feelings
+from engine.notify.summary.model import Account
+from engine.notify.summary.phrases import TOLD, in_tense
+from engine.telemetry.probe_failures import NOT_FIXED_BY_RESTART, PROBE
+from engine.telemetry.sliding_window import SlidingWindow
+
+FIRST_PROBE_MS = 10_000
+"""The probe that the engine sends when an incident opens has its result within this time."""
+FIRST_TELEMETRY_MS = 15_000
+"""Metrics and traces of the fault that opened an incident arrive within this time."""
+MIN_FAILING_PERMILLE = 100
+REQUESTS_FAIL = "requests of users fail"
+_REPAIRING = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.ACTED, IncidentStatus.UNDOING})
+
+
+def current_failures(
+    incident: Incident,
+    council: Council,
+    window: SlidingWindow | None,
+    account: Account,
+    opened_ms: int,
+    now_ms: int,
+    feelings: Feelings | None,
+) -> tuple[Failure, ...]:
+    """Return the failed checks, failed requests and logged causes within the scope of ``incident``."""
+    if window is None or council.worked_on(incident) is not None:
+        return ()
+    services = causes_of(incident) | seen_first(incident, council.manifest)
+    found = list(_checks(incident, council, window, services, opened_ms, now_ms))
+    failing = feelings.failing if feelings is not None else None
+    has_probe = any(map(window.is_own_page, window.links))
+    if not has_probe and (failing or 0) >= MIN_FAILING_PERMILLE:
+        felt = account.felt
+        is_confirmed = not felt.well_since_ms and incident.status not in _REPAIRING
+        found.append(
+            Failure(
+                REQUESTS_FAIL,
+                is_confirmed=is_confirmed,
+                is_initial=now_ms - opened_ms <= FIRST_TELEMETRY_MS,
+                is_explained=not felt.subject,
+            )
+        )
+    if not incident.status.is_automatic:
+        found += _logged_causes(window, account, services, opened_ms, now_ms)
+    return tuple(found)
+
+
+def _checks(
+    incident: Incident,
+    council: Council,
+    window: SlidingWindow,
+    services: frozenset[ServiceName],
+    opened_ms: int,
+    now_ms: int,
+) -> Iterator[Failure]:
+    checks = window.check_failures
+    for it in checks.current(now_ms):
+        if it.at_ms < opened_ms:
+            continue  # The result may belong to an incident that has ended.
+        has_changed = checks.other_result_ms(it) >= opened_ms
+        if it.check != PROBE and not (has_changed and it.service in services):
+            continue
+        # One timeout or one 502 can be chance, and a repair causes them itself.
+        is_repeated = checks.is_repeated(it) and incident.status not in _REPAIRING
+        yield Failure(
+            f"{it.service} {it.text}",
+            it.service,
+            is_confirmed=is_repeated or it.reason in NOT_FIXED_BY_RESTART,
+            is_initial=not has_changed and checks.since_ms(it) <= opened_ms + FIRST_PROBE_MS,
+            is_explained=it.check == PROBE and _owner(council, it.service) != incident.key,
+        )
+
+
+def _owner(council: Council, probed: str) -> str:
+    """Return the incident that reports a failed probe, or "" if agents will open a new one."""
+    manifest = council.manifest
+    confirmed = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
+    about_users = [
+        it for it in confirmed if any(is_outside(a.signal.caller, manifest) for a in it.anomalies)
+    ]
+    candidates = about_users or [
+        it
+        for it in confirmed
+        if probed in scope_of(it, manifest, joined_services(it, council)).shows_at
+    ]
+    return candidates[-1].key if candidates else ""
+
+
+def _logged_causes(
+    window: SlidingWindow,
+    account: Account,
+    services: frozenset[ServiceName],
+    opened_ms: int,
+    now_ms: int,
+) -> Iterator[Failure]:
+    """Yield the known causes that services began to log after the incident had opened."""
+    diagnosed = {it.told for it in account.suspects[:1]}
+    for service in sorted(services):
+        line = line_of_cause(window, service, now_ms)
+        if line is None or line.cause in diagnosed or line.cause not in TOLD:
+            continue
+        is_old = any(it.cause == line.cause for it in window.logs(service, 0, opened_ms))
+        if not is_old and insists(window, service, now_ms):
+            text = in_tense(TOLD[line.cause], over=False).format(service)
+            yield Failure(text, service, is_confirmed=True)

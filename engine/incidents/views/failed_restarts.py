@@ -1,0 +1,65 @@
+"""Detects a manual restart that did not help, and suggests where to look instead. No I/O."""
+
+from collections.abc import Iterable, Mapping
+
+from engine.agents.probe_evidence import let_users_wait
+from engine.core.lifecycle import STARTS, Who
+from engine.core.types import Alteration, Altered, ServiceName
+from engine.notify.summary.actions import doer
+from engine.notify.summary.phrases import ALTERED
+from engine.telemetry.sliding_window import SlidingWindow
+
+__all__ = ["started_in_vain"]
+
+SOON_MS = 10_000
+"""A service that accepts connections but answers none for this long is not just slow to start."""
+CHANGED_MS = 3_600_000
+_BROUGHT = frozenset({Alteration.RELEASED, Alteration.CONFIGURED, Alteration.SCALED})
+
+
+def started_in_vain(
+    service: ServiceName,
+    window: SlidingWindow,
+    lives: Mapping[ServiceName, Iterable[Altered]],
+    now_ms: int,
+) -> tuple[str, str] | None:
+    """Return a reason and a remedy if a recent restart of ``service`` did not help, otherwise None.
+
+    ``lives`` holds each service's recent changes.
+    """
+    view = window.life(service)
+    if view is None or view.life.state not in STARTS or view.serving_ms:
+        return None
+    is_somebodys = view.life.by in (Who.PERSON, Who.DEPLOYMENT)
+    if not is_somebodys or now_ms - view.life.since_ms < SOON_MS:
+        return None
+    if service not in let_users_wait(window, now_ms):
+        return None
+    why = "somebody has restarted it, which has not helped: it still keeps whoever asks it waiting"
+    awaited = window.waits_for(service)
+    look = f"look at {', '.join(awaited)}, for which it waits"
+    if not awaited:
+        look = f"look what {service} waits for: a lock, or somebody outside"
+    return why, f"{look}; or undo what was changed last{_newest(service, window, lives, now_ms)}"
+
+
+def _newest(
+    service: ServiceName,
+    window: SlidingWindow,
+    lives: Mapping[ServiceName, Iterable[Altered]],
+    now_ms: int,
+) -> str:
+    """Describe the last change that the log records for ``service`` or the services that it calls."""
+    near = [
+        it.name for it in window.manifest.service if service in window.manifest.callers_of(it.name)
+    ]
+    known = [
+        it
+        for name in (service, *near)
+        for it in lives.get(name, ())
+        if it.what in _BROUGHT and now_ms - it.at_ms < CHANGED_MS
+    ]
+    if not known:
+        return ", such as a plugin or a setting"
+    last = max(known, key=lambda it: it.at_ms)
+    return f": {doer(last.by)} {ALTERED[last.what].format(last.service)}"

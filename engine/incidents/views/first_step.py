@@ -1,0 +1,93 @@
+"""Suggests the first step for an escalated incident, and explains why the swarm did not act. No I/O."""
+
+from collections.abc import Mapping
+
+import msgspec
+
+from engine.agents.clean_exits import has_quit
+from engine.agents.suppression import is_stopped
+from engine.consensus.state_machine import Council, voting
+from engine.consensus.state_machine.state import Incident, Proposal
+from engine.core.types import ServiceName, Verdict
+from engine.incidents.views.commands import commands_in_words
+from engine.notify.engine_status import Alarm
+from engine.notify.summary.actions import failed_in
+from engine.notify.summary.phrases import listed
+from engine.remediation.resources.bindings import Binding, LocalBinding
+from engine.telemetry.sliding_window import SlidingWindow
+
+__all__ = ["NOTHING_LEFT", "NOT_FOUND", "with_first_step"]
+
+NOTHING_LEFT = "the swarm has nothing left to try, or may not try it"
+MOST_NAMED = 4
+NOT_FOUND = "the agents have not found the cause"
+
+
+def with_first_step(
+    alarm: Alarm,
+    incident: Incident,
+    council: Council,
+    window: SlidingWindow | None,
+    now_ms: int,
+    resources: Mapping[str, Binding],
+) -> Alarm:
+    """Return ``alarm`` with a default remedy if it has none, and with the reason if a fix lost the vote."""
+    lost = _outvoted(incident, council)
+    if lost is not None and alarm.why == NOTHING_LEFT:
+        needed = voting.threshold_of(lost.plan.risk, council.genesis)
+        agreed = f"{lost.count(Verdict.ACCEPT)} of {council.genesis.n} agents agreed to a repair"
+        alarm = msgspec.structs.replace(alarm, why=f"nothing was done: {agreed}, {needed} have to")
+    if alarm.remedy:
+        return alarm
+    signs = [it.signal.service for it in incident.anomalies]
+    service = alarm.service or next(iter(signs), ServiceName(""))
+    if service in {it.service for attempt in incident.attempts for it in failed_in(attempt)}:
+        remedy = f"look at the log of {service}: it could not be started"
+    elif window is not None and _is_gone(window, service, now_ms):
+        binding = resources.get(service)
+        spec = council.manifest.spec(service)
+        remedy = f"start {service}" + (f" on node {spec.place}" if spec and spec.place else "")
+        if isinstance(binding, LocalBinding):
+            line = binding.resume_line if is_stopped(window, service) else binding.start_line
+            remedy = f"{remedy}: {line}" if line else remedy
+    elif lost is not None:
+        remedy = commands_in_words(lost.plan, resources, council.manifest)
+    elif alarm.service or not service:
+        remedy = f"look at the log of {service}" if service else ""
+    else:
+        remedy = _look_down_from(service, council)
+    return msgspec.structs.replace(alarm, remedy=remedy)
+
+
+def _look_down_from(service: ServiceName, council: Council) -> str:
+    """Suggest checking the logs of ``service`` and its dependencies, for when the cause is unknown."""
+    found = [service]
+    for caller in found:
+        callees = (it.callee for it in council.manifest.call if it.caller == caller)
+        found += [it for it in dict.fromkeys(callees) if it not in found]
+    named = found[:MOST_NAMED]
+    return f"look at the log{'s' if len(named) > 1 else ''} of {listed(named)}"
+
+
+def _outvoted(incident: Incident, council: Council) -> Proposal | None:
+    """Return the newest proposal that at least one correct agent accepted but that had too few votes."""
+    if any(it.certificate is not None for it in incident.attempts):
+        return None
+    found = [
+        it
+        for attempt in incident.attempts
+        for it in attempt.proposals.values()
+        if it.refused
+        and it.count(Verdict.ACCEPT) > council.genesis.f
+        and not voting.is_carried(it, council.genesis)
+    ]
+    return found[-1] if found else None
+
+
+def _is_gone(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether ``service`` is down and must be started manually. A job restarts on its schedule."""
+    spec = window.manifest.spec(service)
+    if not window.knows_status(service, now_ms) or (spec is not None and spec.job):
+        return False
+    has_ended = has_quit(window, service) or is_stopped(window, service)
+    return has_ended or window.dead_for(service, now_ms)[0] > 0

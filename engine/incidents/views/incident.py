@@ -1,0 +1,180 @@
+"""Selects the incident that the UI shows, and builds its row. No I/O."""
+
+from collections.abc import Collection, Mapping
+
+from engine.agents.scope import causes_of, joined_subjects, seen_first
+from engine.agents.suppression import why_it_waits
+from engine.consensus.cluster.certificate import plan_digest
+from engine.consensus.state_machine import Council, IncidentStatus, voting
+from engine.consensus.state_machine.state import WITH_PEOPLE, Incident, Proposal
+from engine.core.types import (
+    Plan,
+    Policy,
+    Verdict,
+)
+from engine.incidents.views.blockers import held_back
+from engine.incidents.views.commands import NOTHING, commands_in_words
+from engine.incidents.views.commands import proposal_to_show as proposal_to_show
+from engine.incidents.views.operation_text import hypothesis_in_words
+from engine.incidents.views.timelines import Story
+from engine.notify.summary.builder import account_of
+from engine.notify.summary.formatting import what
+from engine.remediation.resources.bindings import Binding
+from engine.stream.state import IncidentRow
+from engine.telemetry.sliding_window import SlidingWindow
+
+MOST_BESIDE = 8
+LINGER_MS = 600_000
+"""How long a closed incident stays on screen: ten minutes."""
+LINGER_UNFOUNDED_MS = 15_000
+"""How long a closed incident that only one agent observed stays on screen."""
+LINGER_BESIDE_MS = 15_000
+"""How long a resolved incident stays on screen while another one is waiting for a person."""
+_ANSWERABLE = frozenset({IncidentStatus.PROPOSED, IncidentStatus.AWAITING_APPROVAL})
+
+
+def hurts(incident: Incident, council: Council, failing: Collection[str]) -> bool:
+    """Check whether ``incident`` can explain one of the services in ``failing``, whose probes fail."""
+    manifest = council.manifest
+    places = causes_of(incident) | seen_first(incident, manifest)
+    return any(not {it, *manifest.callers_of(it)}.isdisjoint(failing) for it in places)
+
+
+def incident_to_show(
+    council: Council, story: Story, now_ms: int, failing: Collection[str] = ()
+) -> Incident | None:
+    """Return the incident that the UI should show, or None.
+
+    The order of preference is: the oldest that the swarm is working on, one that has just closed,
+    one that is waiting for a person, and the last closed one. An escalated incident may wait for
+    hours and must not hide a new failure. While the services in ``failing`` are failing their
+    users, incidents that affect them come first.
+    """
+    open_ones = council.open_incidents
+    founded = [it for it in open_ones if it.status is not IncidentStatus.CLAIMED]
+    felt = [it for it in founded if hurts(it, council, failing)]
+    founded = felt or founded
+    at_work = [it for it in founded if it.status not in WITH_PEOPLE]
+    if at_work:
+        asks = IncidentStatus.AWAITING_APPROVAL
+        return next((it for it in at_work if it.status is not asks), at_work[0])
+    if founded:
+        ended = None if felt else _ended_last(council, story, now_ms, LINGER_BESIDE_MS)
+        return ended or founded[-1]
+    if open_ones:
+        return open_ones[-1]
+    # Never show a closed incident while users are affected, whatever the cause.
+    return None if failing else _ended_last(council, story, now_ms, LINGER_MS)
+
+
+def beside(shown: Incident | None, council: Council) -> list[Incident]:
+    """Return the open incidents other than ``shown``, oldest first, up to the display limit."""
+    return [
+        it
+        for it in council.open_incidents
+        if it is not shown and it.status is not IncidentStatus.CLAIMED
+    ][:MOST_BESIDE]
+
+
+def _ended_last(council: Council, story: Story, now_ms: int, linger_ms: int) -> Incident | None:
+    ends: list[tuple[int, Incident]] = []
+    for incident in council.incidents.values():
+        unfounded = incident.status is IncidentStatus.UNFOUNDED
+        closed_ms = story.closed_ms.get(incident.key)
+        stays_ms = min(linger_ms, LINGER_UNFOUNDED_MS) if unfounded else linger_ms
+        if incident.status.is_closed and closed_ms and now_ms - closed_ms <= stays_ms:
+            ends.append((closed_ms, incident))
+    return max(ends, key=lambda end: end[0])[1] if ends else None
+
+
+def incident_row(
+    incident: Incident,
+    proposal: Proposal | None,
+    council: Council,
+    story: Story,
+    resources: Mapping[str, Binding] = NOTHING,
+    window: SlidingWindow | None = None,
+    now_ms: int = 0,
+    failing: Collection[str] = (),
+) -> IncidentRow:
+    """Build the UI row for ``incident``.
+
+    ``resources`` supplies the plan's exact commands. ``window`` explains why there is no plan at
+    ``now_ms``. ``failing`` lists the services whose user-facing probes fail.
+    """
+    plan = proposal.plan if proposal is not None else None
+    diagnosis = incident.last_diagnosis
+    hypotheses = diagnosis.hypotheses if diagnosis is not None else ()
+    accepts = proposal.count(Verdict.ACCEPT) if proposal is not None else 0
+    rejects = proposal.count(Verdict.REJECT) if proposal is not None else 0
+    certificate = incident.attempt.certificate
+    return IncidentRow(
+        key=incident.key,
+        title=with_joined(title_of(incident, council), incident, council),
+        status=incident.status,
+        version=incident.version,
+        attempt=incident.attempt.number,
+        opened_ms=story.opened_ms.get(incident.key, 0),
+        closed_ms=story.closed_ms.get(incident.key, 0),
+        hypotheses=tuple(hypothesis_in_words(hypothesis) for hypothesis in hypotheses),
+        suspect=hypotheses[0].service if hypotheses else "",
+        target=plan.actions[0].service if plan is not None and plan.actions else "",
+        plan=commands_in_words(plan, resources, council.manifest)
+        if plan is not None
+        else _waiting(incident, council, window, now_ms),
+        plan_digest=plan_digest(plan).hex() if plan is not None else "",
+        risk=plan.risk if plan is not None else "",
+        blast_radius=_reach(plan) if plan is not None else (),
+        not_after_ms=plan.not_after_ms if plan is not None else 0,
+        needs_approval=_needs_approval(incident, proposal, council),
+        accepts=accepts,
+        rejects=rejects,
+        threshold=voting.threshold_of(plan.risk, council.genesis) if plan is not None else 0,
+        certificate=story.certificates[incident.key].hex()
+        if certificate is not None and incident.key in story.certificates
+        else "",
+        held=held_back(incident, council),
+        hurts_users=not incident.status.is_closed and hurts(incident, council, failing),
+    )
+
+
+def _waiting(
+    incident: Incident, council: Council, window: SlidingWindow | None, now_ms: int
+) -> str:
+    """Explain why there is no plan, if the reason is a maintenance window or a suppression."""
+    service = council.worked_on(incident)
+    if service is not None:
+        return f"none: people work on {service}, and the swarm waits"
+    why = why_no_plan(incident, window, now_ms)
+    return f"none yet: {why}" if why else ""
+
+
+def why_no_plan(incident: Incident, window: SlidingWindow | None, now_ms: int) -> str:
+    """Return why fixes for an open incident's top suspect are suppressed, or "" if they are not."""
+    diagnosed = incident.last_diagnosis
+    if window is None or not incident.status.is_automatic or diagnosed is None:
+        return ""
+    why = next((why_it_waits(window, it.service, now_ms) for it in diagnosed.hypotheses[:1]), "")
+    return f"{diagnosed.hypotheses[0].service} is left alone, as {why}" if why else ""
+
+
+def _reach(plan: Plan) -> tuple[str, ...]:
+    more = (f"{plan.reached_unnamed} more",) if plan.reached_unnamed else ()
+    return (*plan.reached, *more)
+
+
+def title_of(incident: Incident, council: Council | None = None) -> str:
+    """Return a short title that says what is wrong."""
+    return what(account_of(incident, council))
+
+
+def with_joined(title: str, incident: Incident, council: Council) -> str:
+    """Return ``title`` followed by the other services that were merged into ``incident``."""
+    return ", ".join((title, *joined_subjects(incident, council)))
+
+
+def _needs_approval(incident: Incident, proposal: Proposal | None, council: Council) -> bool:
+    if proposal is None or proposal.refused or proposal.approval is not None:
+        return False
+    mode = council.mode(proposal.plan)
+    return mode is Policy.ASK and incident.status in _ANSWERABLE

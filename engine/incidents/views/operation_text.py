@@ -1,0 +1,245 @@
+"""Describes operations as text for timelines and ledger views, using only typed values. No I/O."""
+
+from typing import assert_never
+
+from engine.consensus.cluster.policy import ordered_rules
+from engine.consensus.state_machine.incident_history import incident_in
+from engine.core.codec import Malformed
+from engine.core.types import (
+    Acted,
+    Adjust,
+    Anomaly,
+    Approved,
+    Assessed,
+    Certified,
+    Configured,
+    Convicted,
+    Corroborated,
+    Deploy,
+    Diagnosed,
+    Elapsed,
+    EndSession,
+    Evidence,
+    FlushCache,
+    Frozen,
+    Generation,
+    Hypothesis,
+    Knob,
+    Noted,
+    Opened,
+    Operation,
+    OutcomeKind,
+    Plan,
+    Probed,
+    Proposed,
+    Recovered,
+    Refused,
+    Repair,
+    Replaced,
+    RestartService,
+    RollBack,
+    Signal,
+    SignalKind,
+    TakenOver,
+    Thawed,
+    Undone,
+    UndoRequested,
+    Verdict,
+    Warned,
+    Worse,
+)
+from engine.incidents.views.later_text import clock_in_words, describe_later
+
+MOST_NAMED = 2
+"""Maximum number of anomalies, hypotheses or reasons that are listed. The rest are only counted."""
+MOST_PIDS = 1 << 22
+"""The largest process ID on Linux."""
+_OUTCOMES = {
+    OutcomeKind.DONE: "done",
+    OutcomeKind.NOT_DONE: "not done",
+    OutcomeKind.UNKNOWN: "unknown whether done",
+}
+
+
+def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operation
+    """Describe ``operation`` in one line, without its author or its tag."""
+    match operation:
+        case Opened() | Corroborated():
+            return _listed([anomaly_in_words(anomaly) for anomaly in operation.anomalies])
+        case Diagnosed():
+            return _diagnosis_in_words(operation)
+        case Warned():
+            at = clock_in_words(operation.crosses_at_ms)
+            span = (
+                f"{clock_in_words(operation.earliest_ms)} to {clock_in_words(operation.latest_ms)}"
+            )
+            return f"{signal_in_words(operation.signal)} crosses its limit at {at} UTC ({span})"
+        case Proposed():
+            return plan_in_words(operation.plan)
+        case Assessed():
+            return _assessment_in_words(operation)
+        case Approved() | Refused() | UndoRequested():
+            return f"plan {operation.plan.hex()[:12]}, as of version {operation.version}"
+        case Frozen():
+            return "all automation stops"
+        case Thawed():
+            return "automation goes on"
+        case TakenOver():
+            return "the swarm only watches from here on"
+        case Noted():
+            return operation.text
+        case Certified():
+            return f"signs certificate {operation.body.hex()[:12]}"
+        case Probed():
+            colour = "green" if operation.green else "red"
+            return f"{operation.subject} {colour} for {operation.held_ms / 1000:.0f} s"
+        case Acted():
+            run = f", now {run_in_words(operation.generation)}" if operation.generation else ""
+            return f"step {operation.step + 1} {_OUTCOMES[operation.outcome]}{run}"
+        case Undone():
+            return f"undo of step {operation.step + 1} {_OUTCOMES[operation.outcome]}"
+        case Worse():
+            return f"its window looks worse than before{_attempt(operation.attempt)}"
+        case Recovered():
+            return f"its window is back to habit{_attempt(operation.attempt)}"
+        case Elapsed():
+            return f"{operation.step} has had its time{_attempt(operation.attempt)}"
+        case Convicted():
+            return f"{operation.culprit}: {operation.kind}"
+        case Replaced():
+            return f"a new key for {operation.agent}, from the next epoch on"
+        case Configured():
+            return f"{_policy_in_words(operation)}, from the next epoch on"
+        case _:
+            return describe_later(operation)
+
+
+def run_in_words(generation: Generation) -> str:
+    """Describe a process instance as ``pid 4104``, or as ``run 5a3c09`` for a container, pod or task."""
+    pid = generation.pid
+    return f"pid {pid}" if pid <= MOST_PIDS else f"run {pid:x}"[:10]
+
+
+def _policy_in_words(configured: Configured) -> str:
+    try:
+        return f"policy {ordered_rules(configured.rules).in_words()}"
+    except Malformed as error:
+        return f"no policy ({error})"
+
+
+def action_in_words(action: Repair) -> str:
+    """Describe an action, as in ``restart payments (pid 4104, release 1.0.0)``."""
+    match action:
+        case RestartService(service, generation):
+            release = f", release {generation.release}" if generation.release else ""
+            return f"restart {service} ({run_in_words(generation)}{release})"
+        case RollBack(service, generation, to_release):
+            return f"roll {service} back from {generation.release} to {to_release}"
+        case Deploy(service, to_release):
+            return f"deploy {service} {to_release}"
+        case Adjust(service, Knob.ROUTE, _, new, about):
+            return f"have {about} reach {service} by its {new} way"
+        case Adjust(service, Knob.REPLICAS, old, new):
+            needed = ", for as long as that is needed" if action.lapses_s else ""
+            return f"have {new} runs of {service} and not {old}{needed}"
+        case Adjust(service, Knob.INSTANCE, _, new, about):
+            place = "leave out" if new == "out" else "take in again"
+            return f"{place} run {about} of {service}"
+        case Adjust(service, knob, old, new, about):
+            which = f" of {about}" if about else ""
+            back = f", for {action.lapses_s} s" if action.lapses_s else ""
+            return f"set {knob}{which} of {service} from {old} to {new}{back}"
+        case EndSession(service, session) if not session.isdecimal():
+            return f"end all sessions of {session} at {service}"
+        case EndSession(service, session):
+            return f"end session {session} of {service}"
+        case FlushCache(service):
+            return f"empty the cache of {service}"
+        case _:
+            assert_never(action)
+
+
+def actions_in_words(plan: Plan) -> str:
+    """Describe a plan's actions in order."""
+    return ", then ".join(action_in_words(action) for action in plan.actions)
+
+
+def plan_in_words(plan: Plan) -> str:
+    """Describe a plan's actions, risk, undo steps and blast radius."""
+    undo = ", then ".join(action_in_words(action) for action in plan.undo) or "none"
+    reach = ", ".join(plan.reached) or "nothing else"
+    reach += f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
+    return f"{actions_in_words(plan)}; {plan.risk} risk; undo {undo}; reaches {reach}"
+
+
+def hypothesis_in_words(hypothesis: Hypothesis) -> str:
+    """Describe a hypothesis, as in ``payments crash 0.97``."""
+    probability = hypothesis.probability_permille / 1000
+    return f"{hypothesis.service} {hypothesis.kind} {probability:.2f}"
+
+
+def signal_in_words(signal: Signal) -> str:
+    """Describe a signal, as in ``orders→payments errors``."""
+    where = f"{signal.caller}→{signal.service}" if signal.caller else signal.service
+    return f"{where} {signal.kind}"
+
+
+def anomaly_in_words(anomaly: Anomaly) -> str:
+    """Describe an anomaly, as in ``orders→payments errors 89 % (usually 0 %)``."""
+    kind = anomaly.signal.kind
+    seen, usual = anomaly.observed_permille, anomaly.expected_permille
+    words = signal_in_words(anomaly.signal)
+    if kind is SignalKind.RELEASE:
+        return f"a new release of {anomaly.signal.service} does not start"
+    if kind is SignalKind.QUEUE and not seen:
+        return f"what {anomaly.signal.service} has to do waits, and only gets more"
+    if not seen and not usual:
+        return f"{words} off its habit"  # There are no values to show.
+    if kind in (SignalKind.ERRORS, SignalKind.LATENCY):
+        return f"{words} {seen / 10:.0f} % (usually {usual / 10:.0f} %)"
+    if kind is SignalKind.TRAFFIC:
+        return f"{words} at {seen / max(1, usual):.0%} of its habit"
+    if kind is SignalKind.LIVENESS:
+        return f"{anomaly.signal.service} is down or does not answer"
+    if kind is SignalKind.LOGS:
+        return f"{anomaly.signal.service} says in its log what is wrong"
+    if kind is SignalKind.ALERT:
+        return f"an alert about {anomaly.signal.service} fires"
+    if kind.is_bounded:
+        return f"{words} {seen / 10:.0f} % used and rising (usually {usual / 10:.0f} %)"
+    return f"{words} off its habit"
+
+
+def evidence_in_words(evidence: Evidence) -> str:
+    """Describe evidence and its weight, as in ``payments liveness +4.2``, with any log template."""
+    if earlier := incident_in(evidence):
+        return f"like {earlier} {evidence.weight_permille / 1000:+.1f}"
+    template = f" “{evidence.template}”" if evidence.template else ""
+    return f"{signal_in_words(evidence.signal)}{template} {evidence.weight_permille / 1000:+.1f}"
+
+
+def _diagnosis_in_words(diagnosed: Diagnosed) -> str:
+    if not diagnosed.hypotheses:
+        return "inconclusive"
+    best = diagnosed.hypotheses[0]
+    reasons = _listed([evidence_in_words(evidence) for evidence in best.evidence])
+    ranking = [hypothesis_in_words(hypothesis) for hypothesis in diagnosed.hypotheses]
+    if reasons:
+        ranking[0] += f" ({reasons})"
+    ruled_out = ", ".join(f"{it.service} {it.kind}" for it in diagnosed.ruled_out[:MOST_NAMED])
+    return _listed(ranking) + (f"; ruled out: {ruled_out}" if ruled_out else "")
+
+
+def _assessment_in_words(assessed: Assessed) -> str:
+    reasons = _listed([evidence_in_words(evidence) for evidence in assessed.evidence])
+    score = f" {assessed.score_permille / 1000:.2f}" if assessed.verdict != Verdict.ABSTAIN else ""
+    return f"{assessed.verdict}{score}" + (f": {reasons}" if reasons else "")
+
+
+def _listed(words: list[str]) -> str:
+    named = ", ".join(words[:MOST_NAMED])
+    return named + (f" and {len(words) - MOST_NAMED} more" if len(words) > MOST_NAMED else "")
+
+
+def _attempt(number: int) -> str:
+    return f", attempt {number}" if number > 1 else ""

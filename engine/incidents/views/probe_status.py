@@ -1,0 +1,149 @@
+"""Derives the status of the user-facing probes for the UI. No I/O.
+
+The engine probes only once a minute while all is healthy, so the last result holds until the next
+one. Two successes say nothing about the time between them. The agents probe more often, and a newer
+result from enough of them takes precedence.
+"""
+
+from collections import deque
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from engine.agents.probe_evidence import WAITED_MS, lately
+from engine.core.types import Tried
+from engine.notify.summary.impact import is_discontinuous
+from engine.stream.state import Health, LinkRow
+from engine.telemetry.series import LinkSeries
+from engine.telemetry.sliding_window import STANDS_MS, Link, SlidingWindow
+
+__all__ = ["Served"]
+
+WELL, SLOW, FAILING, HANGING = "found well", "slow", "failing", "hanging"
+UNASKED = "no data"
+MAX_SUCCESS_AGE_MS = 120_000
+"""Maximum age of a success that still counts as current. Probes run several times a minute."""
+MOST_TRIED = 32
+"""Maximum number of agent probe results kept. During a failure each agent probes every few seconds."""
+_HEALTH = {
+    WELL: Health.OK,
+    SLOW: Health.WARN,
+    FAILING: Health.BROKEN,
+    HANGING: Health.BROKEN,
+    UNASKED: Health.UNKNOWN,
+}
+
+
+class _Answer(NamedTuple):
+    """The latest probe result of one agent or of the engine."""
+
+    at_ms: int
+    failing_ms: int
+    """Since when this prober's requests have been failing, or 0 after a success."""
+    took_ms: int
+    by: str
+    """The agent that probed. Empty for the engine itself."""
+
+
+class Served:
+    """Tracks since when each user-facing probe has had its status, which outlives the raw results."""
+
+    def __init__(self) -> None:
+        """Start with no results."""
+        self._since: dict[Link, tuple[Health, int]] = {}
+        self._tried: deque[Tried] = deque(maxlen=MOST_TRIED)
+        self._well_ms: dict[Link, int] = {}
+        """The time of each probe's last success."""
+        self._told_ms = 0
+
+    def hear(self, tried: Tried) -> None:
+        """Record an agent's probe result."""
+        if tried not in self._tried:  # Agents repeat their results.
+            self._tried.append(tried)
+
+    def told(
+        self, rows: Mapping[str, LinkRow], window: SlidingWindow, now_ms: int, liars: int = 0
+    ) -> dict[str, LinkRow]:
+        """Return ``rows`` with the probe status filled in. Demo rows, which count real requests, are unchanged.
+
+        Up to ``liars`` agents may be Byzantine, so one more than that must agree on a result.
+        """
+        found = dict(rows)
+        if window.awaits_all:
+            return found
+        if self._told_ms and is_discontinuous(now_ms - self._told_ms):
+            self._since, self._well_ms = {}, {}
+            self._tried.clear()
+        self._told_ms = now_ms
+        asked = {it: series for it, series in window.links.items() if window.is_own_page(it)}
+        self._since = {it: since for it, since in self._since.items() if it in asked}
+        self._well_ms = {it: at_ms for it, at_ms in self._well_ms.items() if it in asked}
+        for link, series in asked.items():
+            key = ">".join(link)
+            if key not in found or not series.carries_requests:
+                continue
+            answers = self._answers_of(link, series, window, now_ms, liars + 1)
+            word, since_ms = self._judged(link, answers, series, now_ms)
+            health = _HEALTH[word]
+            known, known_ms = self._since.get(link, (None, 0))
+            if known is health:
+                since_ms = min(known_ms, now_ms)
+            self._since[link] = health, since_ms
+            found[key] = replace(
+                found[key],
+                errors=float(health is Health.BROKEN),
+                mean_ms=float(answers[0].took_ms) if answers else 0.0,
+                health=health,
+                note=word,
+                since_ms=since_ms,
+            )
+        return found
+
+    def _answers_of(
+        self, link: Link, series: LinkSeries, window: SlidingWindow, now_ms: int, enough: int
+    ) -> list[_Answer]:
+        """Return the newest results on which ``enough`` agents agree. The engine's own result suffices alone."""
+        answers = [
+            _Answer(min(it.at_ms, now_ms), it.failing_ms, it.took_ms, it.agent)
+            for it in self._tried
+            if it.service == link[1] and now_ms - it.at_ms <= STANDS_MS
+        ]
+        if window.hears_link(link, now_ms):
+            own, newest = lately(series, 0, now_ms), series.newest
+            took_ms = newest.counts.busy_ms if newest is not None else 0
+            failing_ms = own.asked_ms if own.errors else 0
+            answers.append(_Answer(series.last_ms or now_ms, failing_ms, took_ms, ""))
+        return _alike(answers, enough)
+
+    def _judged(
+        self, link: Link, answers: list[_Answer], series: LinkSeries, now_ms: int
+    ) -> tuple[str, int]:
+        """Return the probe's current status and the time since which the results show it."""
+        if not answers:
+            return UNASKED, series.last_ms or now_ms
+        if answers[0].failing_ms:
+            word = HANGING if answers[0].took_ms >= WAITED_MS else FAILING
+            well_ms = self._well_ms.get(link, 0)
+            # A run of intermittent failures began before the last success: use the failed request.
+            since_ms = min(
+                it.failing_ms if it.failing_ms >= well_ms else it.at_ms - it.took_ms
+                for it in answers
+            )
+            return word, max(since_ms, well_ms)
+        if now_ms - answers[0].at_ms > MAX_SUCCESS_AGE_MS:
+            return UNASKED, answers[0].at_ms
+        self._well_ms[link] = max(self._well_ms.get(link, 0), answers[0].at_ms)
+        own = lately(series, 0, now_ms)
+        return (SLOW, own.asked_ms) if own.late else (WELL, answers[-1].at_ms)
+
+
+def _alike(answers: Iterable[_Answer], enough: int) -> list[_Answer]:
+    """Return the newest agreeing results, newest first: from ``enough`` agents, or from the engine."""
+    well, ill = list[_Answer](), list[_Answer]()
+    for it in sorted(answers, key=lambda it: -it.at_ms):
+        alike = ill if it.failing_ms else well
+        alike.append(it)
+        if not it.by or len({one.by for one in alike}) >= enough:
+            return alike
+    return []

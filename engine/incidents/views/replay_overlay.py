@@ -1,0 +1,67 @@
+"""Adds recorded health data to a replay, from the state history or the message trace. No I/O."""
+
+from collections import deque
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.genesis import Genesis
+from engine.core.types import AgentId, Entry, TraceEvent, Vitals
+from engine.incidents.views.probe import SECONDS
+from engine.stream.state import ScreenState
+
+_NOBODY = ScreenState()
+
+
+class Remembered:
+    """Merges the most recent state history record into the state that is derived from the ledger."""
+
+    def __init__(self, genesis: Genesis) -> None:
+        """Start with no recorded state."""
+        self._agents = [member.id for member in genesis.agents]
+        self._seen = _NOBODY
+        self._slo: deque[int] = deque(maxlen=SECONDS)
+
+    def see(self, seen: ScreenState) -> None:
+        """Use the state history record ``seen`` until the next one."""
+        if seen.slo is not None:
+            self._slo.extend(seen.slo.history)
+        self._seen = seen
+
+    def beside(self, folded: ScreenState, now_ms: int) -> ScreenState:
+        """Return the state to show: values from ``folded`` where the ledger has them, else recorded ones."""
+        seen = self._seen
+        if seen is _NOBODY:
+            return folded
+        agents = {
+            name: replace(row, vote=known.vote, convicted=known.convicted)
+            if (known := folded.agents.get(name)) is not None
+            else row
+            for name, row in seen.agents.items()
+        }
+        swarm = seen.swarm
+        if swarm is not None and folded.swarm is not None:
+            swarm = replace(swarm, executed=folded.swarm.executed, frozen=folded.swarm.frozen)
+        return replace(
+            folded,
+            at_ms=now_ms,
+            swarm=swarm or folded.swarm,
+            slo=seen.slo and replace(seen.slo, history=tuple(self._slo)),
+            drill=seen.drill,
+            services=seen.services or folded.services,
+            links=seen.links or folded.links,
+            agents=agents or folded.agents,
+            notices=seen.notices,
+        )
+
+    def vitals(self, status: TraceEvent) -> Vitals:
+        """Derive the sender's vitals from a traced status message."""
+        return _well(status.sender, status.view, status.sequence_number)
+
+    def voters(self, entry: Entry) -> Iterable[Vitals]:
+        """Derive vitals for all agents from a committed entry, which shows that a quorum was in its view."""
+        return [_well(agent, entry.view, entry.sequence_number) for agent in self._agents]
+
+
+def _well(agent: AgentId, view: int, executed: int) -> Vitals:
+    return Vitals(agent, view, executed, "idle", 0, 0, 0, ready=True)

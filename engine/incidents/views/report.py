@@ -1,0 +1,229 @@
+"""Compares what the swarm would have done in each incident with what actually happened. No I/O.
+
+The incidents come from the ledger. Restarts by others are not in the ledger, so they come from the
+process changes that the engine recorded.
+"""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.state_machine import Council, Happening, IncidentStatus
+from engine.consensus.state_machine.entry_times import Timestamp
+from engine.consensus.state_machine.state import Incident, Proposal
+from engine.consensus.state_machine.voting import is_carried
+from engine.core.types import Frozen, IncidentKey, Repair, RollBack, Thawed
+from engine.incidents.views.commands import proposal_to_show, would_do
+from engine.incidents.views.incident import title_of
+from engine.incidents.views.operation_text import describe
+from engine.notify.summary.actions import done_by, failed_in
+from engine.remediation.resources.bindings import Binding
+
+MAX_SAID = 8
+"""Maximum number of operator commands and notes kept per incident."""
+_PLANNED = frozenset({"observed", "awaiting approval", "decided"})
+"""The event kinds after which the swarm has settled on a plan."""
+
+
+class Run(NamedTuple):
+    """An observed change of a service's process or release."""
+
+    seen_ms: int
+    """When the change was observed, in Unix milliseconds."""
+    service: str
+    pid: int
+    release: str
+
+
+class Account(msgspec.Struct):
+    """The report's data about one incident."""
+
+    key: IncidentKey
+    opened_ms: int
+    title: str = ""
+    status: IncidentStatus = IncidentStatus.CLAIMED
+    closed_ms: int = 0
+    """When the incident closed, or 0 while it is open."""
+    planned_ms: int = 0
+    """When the swarm settled on a plan, or 0 if it never did."""
+    plan: str = ""
+    """A description of the plan, with its command and the swarm's confidence."""
+    actions: tuple[Repair, ...] = ()
+    done: bool = False
+    """Whether the swarm itself has acted."""
+    own_pids: frozenset[int] = frozenset()
+    """The IDs of the processes that the swarm started."""
+    said: tuple[str, ...] = ()
+    """The operators' notes and commands during the incident."""
+    failed: bool = False
+    """Whether the swarm tried to act and failed."""
+    times_observed: bool = True
+    """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
+
+    @property
+    def fits(self) -> bool | None:
+        """Whether the swarm's own fix resolved the incident. None if it did not act or the incident is open."""
+        if not self.done or not self.closed_ms:
+            return None
+        return self.status is IncidentStatus.RECOVERED
+
+
+class Accounts:
+    """Follows the log and builds one report row per incident."""
+
+    def __init__(self, council: Council, resources: Mapping[str, Binding]) -> None:
+        """Follow the state machine ``council``. ``resources`` supplies the commands that plans would run."""
+        self._council = council
+        self._resources = resources
+        self.found: dict[IncidentKey, Account] = {}
+
+    def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
+        """Process the events of the next entry."""
+        for it in happenings:
+            if isinstance(it.operation, Frozen | Thawed) and it.kind != "ignored":
+                for held in self._council.open_incidents:
+                    self._hear(self.found.get(held.key), it)
+            incident = self._council.incidents.get(it.incident) if it.incident else None
+            if incident is None or it.kind in ("ignored", "probe-summary"):
+                continue
+            account = self.found.get(incident.key)
+            if account is None:
+                account = self.found[incident.key] = Account(incident.key, received_ms)
+            self._tell(account, incident, it, received_ms)
+        for incident in self._council.open_incidents:
+            self._see(self.found.get(incident.key), incident)
+
+    def take(self, happenings: Sequence[Happening], time: Timestamp) -> None:
+        """Process the next entry's events, allowing for a clock step before that entry."""
+        if time.step_ms:
+            for account in (it for it in self.found.values() if not it.closed_ms):
+                account.opened_ms += time.step_ms
+                account.planned_ms += time.step_ms if account.planned_ms else 0
+        self.ordered(happenings, time.at_ms)
+        for it in happenings:
+            if it.kind in ("opened", "closed") and it.incident and it.incident in self.found:
+                self.found[it.incident].times_observed &= time.is_observed
+
+    def since(self, since_ms: int) -> list[Account]:
+        """Return the incidents that were open after ``since_ms`` and that more than one agent observed."""
+        unseen = (IncidentStatus.CLAIMED, IncidentStatus.UNFOUNDED)
+        return [
+            it
+            for it in self.found.values()
+            if (not it.closed_ms or it.closed_ms >= since_ms) and it.status not in unseen
+        ]
+
+    def _tell(self, account: Account, incident: Incident, it: Happening, at_ms: int) -> None:
+        self._see(account, incident)
+        if it.kind == "closed":
+            account.closed_ms = max(account.opened_ms, at_ms)
+        chosen = proposal_to_show(incident, self._council)
+        if chosen is not None and (it.kind in _PLANNED or self._is_carried(chosen, it)):
+            account.planned_ms = account.planned_ms or at_ms
+            account.actions = chosen.plan.actions
+            account.plan = would_do(incident, self._council, self._resources)
+        self._hear(account, it)
+
+    def _is_carried(self, chosen: Proposal, it: Happening) -> bool:
+        """Check whether ``it`` is a vote after which ``chosen`` has enough support.
+
+        A freeze delays the decision, but voting continues during it.
+        """
+        return it.kind == "assessed" and is_carried(chosen, self._council.genesis)
+
+    def _hear(self, account: Account | None, it: Happening) -> None:
+        is_order = it.author in self._council.genesis.operators
+        if account is not None and it.operation is not None and is_order:
+            verb = "said that" if isinstance(it.operation, Frozen | Thawed) else it.kind
+            words = f"{it.author}: {verb} {describe(it.operation)}".rstrip()
+            account.said = (*account.said, words)[-MAX_SAID:]
+
+    def _see(self, account: Account | None, incident: Incident) -> None:
+        if account is None:
+            return
+        account.status, account.title = incident.status, title_of(incident, self._council)
+        account.done = any(map(done_by, incident.attempts))
+        account.failed = not account.done and any(map(failed_in, incident.attempts))
+        account.own_pids = frozenset(
+            run.pid for attempt in incident.attempts for run in attempt.generations.values()
+        )
+
+
+# --- What actually happened -----------------------------------------------------------------------
+
+
+class Instead(NamedTuple):
+    """What happened to the services during an incident, and whether it matches the swarm's plan."""
+
+    words: tuple[str, ...]
+    fits: bool | None
+    """Whether it matches the plan. None if that is unknown."""
+
+
+def instead(
+    account: Account, runs: Sequence[Run], now_ms: int, ours: Collection[int] = ()
+) -> Instead:
+    """Return what others did during the incident, according to the process changes in ``runs``.
+
+    ``ours`` holds the IDs of the processes that the swarm started in any incident.
+    """
+    until_ms = account.closed_ms or now_ms
+    before = {it.service: it for it in runs if it.seen_ms <= account.opened_ms}
+    words, changed = [], dict[str, tuple[Run, Run]]()
+    known = dict(before)
+    for run in runs:
+        old = known.get(run.service)
+        if not account.opened_ms < run.seen_ms <= until_ms or old is None:
+            continue
+        known[run.service] = run
+        if run.pid in account.own_pids:
+            continue
+        changed[run.service] = (before[run.service], run)
+        what = "was restarted"
+        if run.release != old.release:
+            what = f"went from release {old.release} to {run.release}"
+        if run.pid not in ours:
+            words.append(f"{run.service} {what}, not by the swarm")
+    if account.done or account.failed or not account.actions:
+        return Instead(tuple(words), account.fits)
+    if any(action.service not in before for action in account.actions):
+        return Instead((*words, "unknown: nobody saw how its services ran"), None)
+    if not account.closed_ms:
+        return Instead(tuple(words), None)
+    fits = all(_is_done_by(action, changed.get(action.service)) for action in account.actions)
+    return Instead(tuple(words) if changed else ("no service was restarted",), fits)
+
+
+def _is_done_by(action: Repair, change: tuple[Run, Run] | None) -> bool:
+    """Check whether the observed ``change`` is what ``action`` would have caused."""
+    if change is None:
+        return False
+    before, after = change
+    if isinstance(action, RollBack):
+        return after.release == action.to_release
+    return tag_of(action) == "restart-service" and after.release == before.release
+
+
+class Fit(msgspec.Struct):
+    """How often the plans for one fix on one service matched what resolved the incident."""
+
+    fits: int = 0
+    fails: int = 0
+    unknown: int = 0
+
+
+def tally(told: Iterable[tuple[Account, Instead]]) -> dict[tuple[str, str], Fit]:
+    """Count how often the swarm's plan was right, by service and kind of fix."""
+    found: dict[tuple[str, str], Fit] = {}
+    for account, other in told:
+        for action in account.actions:
+            fit = found.setdefault((action.service, tag_of(action)), Fit())
+            if other.fits is None:
+                fit.unknown += 1
+            elif other.fits:
+                fit.fits += 1
+            else:
+                fit.fails += 1
+    return dict(sorted(found.items()))

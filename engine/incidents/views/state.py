@@ -1,0 +1,247 @@
+"""Assembles the complete state that UI clients show. No I/O; the caller supplies the time."""
+
+from collections.abc import Mapping, Sequence
+from typing import Protocol
+
+from msgspec.structs import replace
+
+from engine.consensus.epochs import Epochs
+from engine.consensus.state_machine import Council, Happening
+from engine.core.types import AgentId, Entry, Tried, Vitals
+from engine.incidents.views.alarms import handed_over, violated
+from engine.incidents.views.commands import NOTHING, proposal_to_show
+from engine.incidents.views.coverage import blind_spots, covered, silent_sources, source_rows
+from engine.incidents.views.fleet import as_agents_see, link_rows, service_rows
+from engine.incidents.views.incident import beside, incident_row, incident_to_show
+from engine.incidents.views.operation_text import describe, signal_in_words
+from engine.incidents.views.probe import ProbeHistory
+from engine.incidents.views.probe_status import Served
+from engine.incidents.views.questions import Questions
+from engine.incidents.views.swarm import Heard, Process, agent_rows, swarm_row
+from engine.incidents.views.timelines import Story
+from engine.remediation.resources.bindings import Binding
+from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SourceRow, SwarmRow
+from engine.stream.wire import Event
+from engine.telemetry.sliding_window import SlidingWindow
+from engine.telemetry.source_register import SourceRegister
+
+FLEET_EVERY_MS = 500
+"""Interval for rebuilding the fleet rows. Telemetry arrives once a second, so more often is pointless."""
+SOURCES_EVERY_MS = 2_000
+MAX_NOTICES = 8
+LOST_MS = 5_000
+"""Time without enough healthy agents after which the quorum is reported as lost."""
+
+
+class Supervised(Protocol):
+    """The supervisor's information about one process."""
+
+    @property
+    def name(self) -> str:
+        """The process name. For an agent it is the agent ID."""
+        ...
+
+    @property
+    def pid(self) -> int:
+        """The process ID, or 0 while the process is down."""
+        ...
+
+    @property
+    def restarts(self) -> int:
+        """The number of restarts."""
+        ...
+
+    @property
+    def started_ms(self) -> int:
+        """The time of the last start, in Unix milliseconds."""
+        ...
+
+
+class Counting(Protocol):
+    """The part of the message trace that the UI needs: its count of dropped events."""
+
+    dropped: int
+
+
+class Projection:
+    """Builds UI states from the log, the SLO probe, telemetry and the agents' vitals."""
+
+    def __init__(
+        self,
+        council: Council,
+        window: SlidingWindow,
+        resources: Mapping[str, Binding] = NOTHING,
+        register: SourceRegister | None = None,
+        after: Epochs | None = None,
+    ) -> None:
+        """Build views of the state machine ``council`` and of the telemetry in ``window``.
+
+        ``resources`` holds the services' resource bindings. ``register`` has the status of each
+        telemetry source. ``after`` is the current log position, if ``council`` has already applied
+        entries.
+        """
+        self._register = register or SourceRegister()
+        self._sources: tuple[int, dict[str, SourceRow]] = (0, {})
+        self.questions = Questions(self._register.strangers)
+        """The questions to the user about unknown service names in the telemetry."""
+        self._council = council
+        self._window = window
+        self.story = Story(council, resources, after)
+        """The incident timelines, which are derived from the log alone."""
+        self._probe = ProbeHistory(council.manifest.objective)
+        self._heard: dict[AgentId, Heard] = {}
+        self._agents = frozenset(member.id for member in council.genesis.agents)
+        self._fleet: tuple[int, dict[str, ServiceRow], dict[str, LinkRow]] | None = None
+        self._served = Served()
+        self._ready_ms: int | None = None
+        """When a quorum of agents was last healthy. None before the first time."""
+
+    @property
+    def resources(self) -> Mapping[str, Binding]:
+        """The services' current resource bindings."""
+        return self.story.resources
+
+    @resources.setter
+    def resources(self, resources: Mapping[str, Binding]) -> None:
+        self.story.resources = resources
+
+    # --- Input ------------------------------------------------------------------------------------
+
+    def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
+        """Process the next entry and the events that the state machine produced for it."""
+        self.story.ordered(entry, happenings, received_ms)
+
+    def probed(self, line: bytes) -> None:
+        """Process one line of the SLO probe's log."""
+        self._probe.add(line)
+
+    def heard(self, vitals: Vitals, now_ms: int) -> None:
+        """Record an agent's vitals. Vitals from non-members are ignored."""
+        if vitals.agent in self._agents:
+            self._heard[vitals.agent] = Heard(vitals, now_ms)
+
+    def tried(self, tried: Tried) -> None:
+        """Record an agent's result for a user-facing probe."""
+        if tried.agent in self._agents:
+            self._served.hear(tried)
+
+    def news(self) -> list[Event]:
+        """Return and clear the timeline entries and batches added since the last call, oldest first."""
+        news = list(self.story.news)
+        self.story.news.clear()
+        return news
+
+    # --- Output -----------------------------------------------------------------------------------
+
+    def state(
+        self,
+        now_ms: int,
+        *,
+        processes: Sequence[Supervised] = (),
+        trace: Counting | None = None,
+        bus_dropped: int = 0,
+        notices: Sequence[str] = (),
+    ) -> ScreenState:
+        """Return the state that UI clients should show now."""
+        council, story = self._council, self.story
+        self._window.forget_alerts(now_ms)
+        services, links = self._fleet_rows(now_ms)
+        failing = {it.callee for it in links.values() if it.health is Health.BROKEN}
+        incident = incident_to_show(council, story, now_ms, failing)
+        proposal = proposal_to_show(incident, council) if incident is not None else None
+        running = {it.name: Process(it.pid, it.restarts, it.started_ms) for it in processes}
+        agents = agent_rows(council, self._heard, running, proposal, now_ms)
+        swarm = swarm_row(
+            council,
+            self._heard,
+            agents.values(),
+            bus_dropped=bus_dropped,
+            trace_dropped=trace.dropped if trace is not None else 0,
+        )
+        swarm = self._damped(swarm, now_ms)
+        return ScreenState(
+            at_ms=now_ms,
+            swarm=swarm,
+            slo=self._probe.row(),
+            incident=incident_row(
+                *(incident, proposal, council, story, self.resources),
+                *(self._window, now_ms, failing),
+            )
+            if incident is not None
+            else None,
+            beside={
+                it.key: incident_row(
+                    *(it, proposal_to_show(it, council), council, story, self.resources),
+                    *(self._window, now_ms, failing),
+                )
+                for it in beside(incident, council)
+            },
+            # The engine probes rarely, so the agents' findings take precedence.
+            services=services if self._window.awaits_all else as_agents_see(services, council),
+            links=links,
+            agents=agents,
+            timeline=story.timeline(incident.key) if incident is not None else (),
+            ledger=story.ledger(),
+            notices=(*notices, *self._notices(swarm, now_ms))[:MAX_NOTICES],
+            sources=self._source_rows(now_ms),
+            questions=self.questions.rows(council.manifest, now_ms),
+        )
+
+    def _source_rows(self, now_ms: int) -> dict[str, SourceRow]:
+        if not 0 <= now_ms - self._sources[0] < SOURCES_EVERY_MS:
+            self._sources = (now_ms, source_rows(self._register, now_ms))
+        return self._sources[1]
+
+    def _fleet_rows(self, now_ms: int) -> tuple[dict[str, ServiceRow], dict[str, LinkRow]]:
+        if self._fleet is None or not 0 <= now_ms - self._fleet[0] < FLEET_EVERY_MS:
+            self._fleet = (
+                now_ms,
+                covered(service_rows(self._window, now_ms), self._window, self.resources, now_ms),
+                self._served.told(
+                    link_rows(self._window, now_ms), self._window, now_ms, self._council.genesis.f
+                ),
+            )
+        return self._fleet[1], self._fleet[2]
+
+    def _damped(self, swarm: SwarmRow, now_ms: int) -> SwarmRow:
+        """Keep reporting the swarm as ready through a short loss of quorum, such as a view change."""
+        if swarm.ready:
+            self._ready_ms = now_ms
+        elif self._ready_ms is not None and now_ms - self._ready_ms < LOST_MS:
+            return replace(swarm, ready=True)
+        return swarm
+
+    def _notices(self, swarm: SwarmRow, now_ms: int) -> tuple[str, ...]:
+        """Return the notices for the UI. A swarm that has never been ready is starting, not without quorum."""
+        notices = []
+        if self._ready_ms is not None and not swarm.ready:
+            notices.append(f"quorum lost: fewer than {swarm.quorum} of {swarm.n} agents are well")
+        notices += self._planned_work()
+        notices += blind_spots(self._window, self.resources, now_ms)
+        notices += silent_sources(self._source_rows(now_ms))
+        if self._probe.is_silent(now_ms):
+            notices.append("the SLO probe is silent")
+        if burning := self._probe.burning():
+            notices.append(burning)
+        notices += [
+            alarm.in_words
+            for alarm in handed_over(self._council, self._window, now_ms, self.resources)
+            if alarm.line or alarm.remedy
+        ]
+        notices += [f"{alarm.why}; people must look" for alarm in violated(self._council)]
+        notices += [f"{agent} is convicted" for agent in sorted(self._council.proven)]
+        notices += self._forecasts()
+        return tuple(notices)
+
+    def _planned_work(self) -> list[str]:
+        """Return one notice for each active maintenance command."""
+        orders = {id(timed): timed for timed in self._council.planned.values()}
+        return [f"{it.operator}: {describe(it.order)}" for it in orders.values()]
+
+    def _forecasts(self) -> list[str]:
+        warned = {
+            signal_in_words(warning.signal): warning.crosses_at_ms
+            for warnings in self._council.warnings.values()
+            for warning in warnings.values()
+        }
+        return [f"forecast: {signal} will cross its limit" for signal in sorted(warned)]

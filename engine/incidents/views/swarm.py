@@ -1,0 +1,135 @@
+"""Builds the UI rows for the agents and the swarm, from agent vitals and the supervisor's data."""
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.state_machine import Council
+from engine.consensus.state_machine.state import Proposal
+from engine.core.types import AgentId, AuthorId, Vitals
+from engine.stream.state import AgentRow, Health, SwarmRow
+
+SILENT_MS = 4_000
+"""Silence after which an agent counts as down. Agents report every second."""
+
+
+class Heard(NamedTuple):
+    """An agent's most recent vitals, and when they arrived."""
+
+    vitals: Vitals
+    at_ms: int
+
+
+class Process(NamedTuple):
+    """The supervisor's information about an agent's process."""
+
+    pid: int
+    restarts: int
+    started_ms: int
+    """The time of the last start, in Unix milliseconds."""
+
+
+def agent_rows(
+    council: Council,
+    heard: Mapping[AgentId, Heard],
+    processes: Mapping[str, Process],
+    proposal: Proposal | None,
+    now_ms: int,
+) -> dict[str, AgentRow]:
+    """Return a row for each agent of the current epoch."""
+    view = agreed_view(council, heard)
+    primary = primary_of(council, view)
+    proven, places = council.proven, amendments_of(council.genesis).places
+    rows = {}
+    for member in council.genesis.agents:
+        word = heard.get(member.id)
+        process = processes.get(member.id)
+        rows[str(member.id)] = AgentRow(
+            id=member.id,
+            role=member.role,
+            health=_health(member.id, council, word, process, now_ms),
+            primary=member.id == primary,
+            view=word.vitals.view if word is not None else 0,
+            executed=word.vitals.executed if word is not None else 0,
+            phase=word.vitals.phase if word is not None else "not heard",
+            vote=_vote(member.id, proposal),
+            restarts=process.restarts if process is not None else 0,
+            age_s=_age_s(word, now_ms),
+            key=member.public_key.hex(),
+            convicted=member.id in proven,
+            place=places.get(member.id, ""),
+        )
+    return rows
+
+
+def swarm_row(
+    council: Council,
+    heard: Mapping[AgentId, Heard],
+    agents: Iterable[AgentRow],
+    *,
+    bus_dropped: int,
+    trace_dropped: int,
+) -> SwarmRow:
+    """Return the row that summarises the whole swarm."""
+    genesis = council.genesis
+    view = agreed_view(council, heard)
+    well = sum(agent.health is Health.OK for agent in agents)
+    return SwarmRow(
+        cluster=genesis.cluster.hex()[:12],
+        epoch=genesis.epoch,
+        n=genesis.n,
+        f=genesis.f,
+        quorum=genesis.quorum,
+        view=view,
+        primary=primary_of(council, view),
+        executed=council.sequence_number,
+        budget=min(genesis.f, max(0, well - genesis.quorum)),
+        frozen=council.frozen,
+        policy=council.law.in_words(),
+        bus_dropped=bus_dropped + sum(word.vitals.bus_dropped for word in heard.values()),
+        trace_dropped=trace_dropped + sum(word.vitals.trace_dropped for word in heard.values()),
+        ready=well >= genesis.quorum,
+    )
+
+
+def agreed_view(council: Council, heard: Mapping[AgentId, Heard]) -> int:
+    """Return the highest view that f + 1 agents report, so that at least one correct agent is in it."""
+    views = sorted((word.vitals.view for word in heard.values()), reverse=True)
+    return views[council.genesis.f] if len(views) > council.genesis.f else 0
+
+
+def primary_of(council: Council, view: int) -> AgentId:
+    """Return the agent that is the primary of ``view``."""
+    return council.genesis.agents[view % council.genesis.n].id
+
+
+def _health(
+    agent: AgentId,
+    council: Council,
+    word: Heard | None,
+    process: Process | None,
+    now_ms: int,
+) -> Health:
+    if agent in council.convicted or (process is not None and process.pid == 0):
+        return Health.BROKEN
+    if word is None:
+        return Health.UNKNOWN
+    # A start time in the future dates from before the clock was set back.
+    if process is not None and word.at_ms < process.started_ms <= now_ms:
+        return Health.UNKNOWN  # These vitals came from the previous process.
+    if now_ms - word.at_ms > SILENT_MS:
+        return Health.BROKEN
+    return Health.OK if word.vitals.ready else Health.WARN
+
+
+def _vote(agent: AgentId, proposal: Proposal | None) -> str:
+    given = proposal.assessments.get(AuthorId(agent)) if proposal is not None else None
+    return str(given.verdict) if given is not None else ""
+
+
+def _age_s(word: Heard | None, now_ms: int) -> float:
+    """Return the age of the vitals in whole seconds, or 0 if it is normal, so that rows rarely change."""
+    if word is None:
+        return 0.0
+    age_s = (now_ms - word.at_ms) // 1000
+    return float(age_s) if age_s >= 2 else 0.0

@@ -1,0 +1,404 @@
+"""Keeps the timelines of the most recent incidents, and the tail of the ledger. No I/O."""
+
+from collections import deque
+from collections.abc import Mapping, Sequence
+from typing import Any, cast
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.consensus.committee import Committee
+from engine.consensus.epochs import Epochs
+from engine.consensus.state_machine import Council, Happening, voting
+from engine.consensus.state_machine.entry_times import HORIZON, Reports, Timestamp, agreed, collect
+from engine.consensus.state_machine.packing import Packer, unpacker_of
+from engine.consensus.state_machine.state import Incident
+from engine.core.codec import Malformed, encode
+from engine.core.types import (
+    Acted,
+    AgentId,
+    Digest,
+    Entry,
+    EntryTimes,
+    Explained,
+    IncidentKey,
+    Recovered,
+    Undone,
+    Verdict,
+    Worse,
+)
+from engine.incidents.views.blockers import why_it_asks
+from engine.incidents.views.commands import NOTHING, would_do
+from engine.incidents.views.operation_text import describe
+from engine.incidents.views.timeline_fields import about, convicted_by, outcome_of
+from engine.remediation.resources.bindings import Binding
+from engine.stream.state import LedgerRow, TimelineEntry
+from engine.stream.wire import Event, Lane
+
+MAX_ENTRIES = 200
+MAX_BATCHES = 50
+MAX_NEWS = 65_536
+"""Maximum number of events waiting to be sent. It equals the stream's own limit."""
+MAX_INCIDENTS = 8
+"""Maximum number of incidents whose timelines are kept."""
+MAX_OPERATIONS = 12
+"""Maximum number of operations listed for one batch. The rest are only counted."""
+_SAID_BY_ITS_CONSEQUENCE = frozenset({"certified", "elapsed", "probed", "acted on"})
+_NOT_SHOWN = frozenset({"entry-times", "probe-summary"})
+TOLERANCE_MS = 2_000
+"""A time of receipt this close to the agents' time is kept, so that displayed times do not jump."""
+AWAIT_TIMES_MS = 3_000
+"""How long to wait for the agents' times before notifying that an incident has closed."""
+_NO_PLAN = "nobody has a plan"
+"""The reason that the state machine gives for ending an attempt without a proposal."""
+_SHORTER = {"awaiting approval": "asks"}
+"""Shorter names for event kinds, which are shown in a narrow column."""
+_KEPT = (
+    *("_by_certificate", "_timelines", "_proven", "_convicted", "_batches"),
+    *("opened_ms", "closed_ms", "certificates"),
+    *("_reports", "_applied"),
+)
+"""The attributes that are saved in a snapshot."""
+_EVERYWHERE = frozenset(
+    {"frozen", "thawed", "convicted", "replaced", "configured", "epoch", "paused", "resumed"}
+)
+
+
+class Story:
+    """Builds the timeline of each incident from the log.
+
+    An entry first gets its time of receipt, which is corrected when the agents' times for it arrive.
+    """
+
+    def __init__(
+        self,
+        council: Council,
+        resources: Mapping[str, Binding] = NOTHING,
+        after: Epochs | None = None,
+        most: int = MAX_INCIDENTS,
+        *,
+        is_dated: bool = False,
+    ) -> None:
+        """Follow the entries that ``council`` applies.
+
+        Args:
+            council: The state machine.
+            resources: The services' resource bindings.
+            after: The current log position, if ``council`` has already applied entries.
+            most: The maximum number of incidents whose timelines are kept.
+            is_dated: Whether entries arrive with their final times, which need no correction.
+        """
+        self._is_dated = is_dated
+        self._reports: Reports = {}
+        self._applied: dict[int, Timestamp] = {}
+        """The time currently assigned to each recent entry."""
+        self._council = council
+        self._most = most
+        self.resources = resources
+        """The services' current resource bindings."""
+        self._epochs = (
+            Epochs(Committee(council.genesis, council.verifier))
+            if after is None
+            else Epochs(after.committees[0], head=after.head, kept=after.kept())
+        )
+        self._by_certificate: dict[Digest, IncidentKey] = {}
+        self._timelines: dict[IncidentKey, deque[TimelineEntry]] = {}
+        self._proven: frozenset[AgentId] = frozenset()
+        """The agents that were quarantined before the current entry."""
+        self._convicted: tuple[str, ...] = ()
+        """The agents that the current entry quarantines implicitly."""
+        self._batches: deque[LedgerRow] = deque(maxlen=MAX_BATCHES)
+        self.opened_ms: dict[IncidentKey, int] = {}
+        self.closed_ms: dict[IncidentKey, int] = {}
+        self.news: deque[Event] = deque(maxlen=MAX_NEWS)
+        """The timeline entries and batches that the stream has not yet taken, in order of arrival."""
+        self.certificates: dict[IncidentKey, Digest] = {}
+        """The digest of each incident's newest complete certificate."""
+
+    def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
+        """Process the next entry and the events that the state machine produced for it."""
+        self._epochs.take(entry)
+        if not self._is_dated and self._council.law.fold >= EntryTimes.SINCE:
+            self._take_times(entry, received_ms)
+        batch = LedgerRow(
+            entry.sequence_number,
+            entry.view,
+            received_ms,
+            _operations(happenings),
+            self._epochs.head[1].hex()[:12],
+        )
+        self._batches.append(batch)
+        self.news.append(Event(Lane.LEDGER, ledger=batch))
+        proven = self._council.proven
+        self._convicted = convicted_by(happenings, self._proven, proven)
+        self._proven = proven
+        for happening in happenings:
+            self._tell(happening, received_ms)
+
+    def timeline(self, key: IncidentKey) -> tuple[TimelineEntry, ...]:
+        """Return an incident's timeline, oldest entry first."""
+        return tuple(self._timelines.get(key, ()))
+
+    def ledger(self) -> tuple[LedgerRow, ...]:
+        """Return the most recent batches of the ledger."""
+        return tuple(self._batches)
+
+    def awaits_times(self, now_ms: int) -> bool:
+        """Check whether an incident has just closed and the agents' times for that are still due."""
+        closings = (it.closed_at for it in self._council.incidents.values() if it.status.is_closed)
+        times = (self._applied.get(number) for number in closings)
+        return any(
+            it is not None and not it.is_observed and 0 <= now_ms - it.at_ms < AWAIT_TIMES_MS
+            for it in times
+        )
+
+    # --- Time correction --------------------------------------------------------------------------
+
+    def _take_times(self, entry: Entry, received_ms: int) -> None:
+        genesis = self._council.genesis
+        for number in collect(self._reports, entry, genesis):
+            time, old = agreed(self._reports[number], genesis), self._applied.get(number)
+            if time is None or old is None:
+                continue
+            if abs(time.at_ms - old.at_ms) <= TOLERANCE_MS:
+                time = time._replace(at_ms=old.at_ms)
+            self._applied[number] = time
+            if time.at_ms != old.at_ms:
+                self._move_entry(number, time.at_ms - old.at_ms)
+            if time.step_ms != old.step_ms:
+                self._step_clock(number, time.step_ms - old.step_ms)
+        self._applied[entry.sequence_number] = Timestamp(received_ms)
+        self._applied.pop(entry.sequence_number - HORIZON, None)
+        self._reports.pop(entry.sequence_number - HORIZON, None)
+
+    def _move_entry(self, number: int, by_ms: int) -> None:
+        """Shift the time of everything in entry ``number`` by ``by_ms``."""
+        for key in self._timelines:
+            self._move_incident(key, range(number, number + 1), by_ms)
+        for place, batch in enumerate(tuple(self._batches)):
+            if batch.sequence_number == number:
+                self._batches[place] = replace(batch, at_ms=batch.at_ms + by_ms)
+        for place in range(-1, -len(self.news) - 1, -1):
+            event = self.news[place]
+            if _place_of(event) < number:
+                break
+            if _place_of(event) == number:
+                self.news[place] = _moved(event, by_ms)
+
+    def _step_clock(self, number: int, step_ms: int) -> None:
+        """Shift the earlier times of each incident that was open at a clock step before entry ``number``."""
+        for key, incident in self._council.incidents.items():
+            is_open = not incident.status.is_closed or incident.closed_at >= number
+            if key in self._timelines and incident.opened_at < number and is_open:
+                self._move_incident(key, range(number), step_ms)
+
+    def _move_incident(self, key: IncidentKey, numbers: range, by_ms: int) -> None:
+        timeline = self._timelines[key]
+        for place, row in enumerate(tuple(timeline)):
+            if row.sequence_number in numbers:
+                timeline[place] = replace(row, at_ms=row.at_ms + by_ms)
+        if (incident := self._council.incidents.get(key)) is None:
+            return
+        if key in self.opened_ms and incident.opened_at in numbers:
+            self.opened_ms[key] += by_ms
+        if key in self.closed_ms and incident.closed_at in numbers:
+            self.closed_ms[key] += by_ms
+
+    # --- Snapshots --------------------------------------------------------------------------------
+
+    def state(self) -> bytes:
+        """Return a snapshot from which the timelines can continue after the last processed entry."""
+        packer = Packer()
+        parts = [self._epochs.head, self._epochs.kept(), *(getattr(self, it) for it in _KEPT)]
+        packed = packer.pack(parts)
+        return encode((_KEPT, list(packer.kinds.items()), packed))
+
+    def resume(self, state: bytes) -> None:
+        """Restore a snapshot from ``state``, and queue its timeline entries and batches to be sent again.
+
+        Raises:
+            Malformed: Another release made the snapshot. Nothing was changed.
+        """
+        try:
+            names, kinds, packed = msgspec.msgpack.decode(state)
+            head, epochs, *parts = cast("list[Any]", unpacker_of(dict(kinds))(packed))
+        except (msgspec.MsgspecError, TypeError, ValueError, LookupError) as error:
+            raise Malformed(f"timelines: {error}") from None
+        # Snapshots of format 3 lack the agents' times.
+        if tuple(names) not in (_KEPT, _KEPT[:-2]):
+            raise Malformed("timelines have other parts in this release")
+        self._epochs = Epochs(self._epochs.committees[0], head=head, kept=epochs)
+        self._reports, self._applied = {}, {}
+        for name, part in zip(names, parts, strict=True):
+            setattr(self, name, part)
+        told = {
+            row: Event(Lane.TIMELINE, key, timeline=row)
+            for key, timeline in self._timelines.items()
+            for row in timeline
+        }
+        events = [*(Event(Lane.LEDGER, ledger=row) for row in self._batches), *told.values()]
+        self.news = deque(sorted(events, key=_place_of), maxlen=MAX_NEWS)
+
+    # --- Timeline entries -------------------------------------------------------------------------
+
+    def _tell(self, happening: Happening, at_ms: int) -> None:
+        if happening.kind in _NOT_SHOWN:
+            return
+        key = self._incident_of(happening)
+        if key is not None:
+            self._note_times(happening, key, at_ms)
+        said = self._said(happening, key)
+        if said is None:
+            return
+        kind, who, text = said
+        outcome, concerned = self._meaning(happening, key)
+        row = TimelineEntry(at_ms, happening.sequence_number, kind, who, text, outcome, concerned)
+        everywhere = key is None and happening.kind in _EVERYWHERE
+        for timeline in self._where(key, everywhere=everywhere):
+            timeline.append(row)
+        self.news.append(Event(Lane.TIMELINE, key or "", timeline=row))
+
+    def _meaning(
+        self, happening: Happening, key: IncidentKey | None
+    ) -> tuple[str, tuple[str, ...]]:
+        """Return an event's outcome and the services or agents that it concerns."""
+        operation = happening.operation
+        if operation is not None:
+            return outcome_of(operation), about(operation)
+        incident = self._council.incidents.get(key) if key is not None else None
+        if happening.kind == "closed" and incident is not None:
+            return str(incident.status), ()
+        return "", self._convicted if happening.kind == "convicted" else ()
+
+    def _where(self, key: IncidentKey | None, *, everywhere: bool) -> list[deque[TimelineEntry]]:
+        if everywhere:
+            return [
+                self._timelines[incident.key]
+                for incident in self._council.open_incidents
+                if incident.key in self._timelines
+            ]
+        if key is None:
+            return []
+        if key not in self._timelines:
+            self._timelines[key] = deque(maxlen=MAX_ENTRIES)
+            while len(self._timelines) > self._most:
+                self._forget(next(iter(self._timelines)))
+        return [self._timelines[key]]
+
+    def _forget(self, key: IncidentKey) -> None:
+        del self._timelines[key]
+        for times in (self.opened_ms, self.closed_ms):
+            times.pop(key, None)
+        self.certificates.pop(key, None)
+        for digest in [digest for digest, its in self._by_certificate.items() if its == key]:
+            del self._by_certificate[digest]
+
+    def _incident_of(self, happening: Happening) -> IncidentKey | None:
+        if isinstance(happening.operation, Acted | Explained | Undone):
+            return self._by_certificate.get(happening.operation.certificate)
+        if happening.kind == "ignored" and happening.incident not in self._timelines:
+            return None
+        return happening.incident
+
+    def _note_times(self, happening: Happening, key: IncidentKey, at_ms: int) -> None:
+        if happening.kind == "opened":
+            self.opened_ms.setdefault(key, at_ms)
+        elif happening.kind == "closed":
+            self.closed_ms[key] = at_ms
+        incident = self._council.incidents.get(key)
+        if incident is None:
+            return
+        attempt = incident.attempt
+        if happening.kind == "decided" and attempt.body is not None:
+            self._by_certificate[certificate_digest(attempt.body)] = key
+        elif happening.kind == "certificate" and attempt.certificate is not None:
+            self.certificates[key] = certificate_digest(attempt.certificate.body)
+
+    def _said(self, happening: Happening, key: IncidentKey | None) -> tuple[str, str, str] | None:
+        """Return the kind, author and text of an event's timeline entry, or None if it gets none."""
+        kind, who, operation = happening.kind, str(happening.author), happening.operation
+        if kind in _SAID_BY_ITS_CONSEQUENCE:
+            return None
+        if kind == "ignored":
+            # Late operations from agents are routine, but an operator must see that a command had
+            # no effect.
+            if operation is None or happening.author not in self._council.genesis.operators:
+                return None
+            tag = str(operation.__struct_config__.tag)
+            return tag, who, f"without effect: {happening.note}"
+        if operation is not None:
+            incident = self._council.incidents.get(key) if key is not None else None
+            if isinstance(operation, Recovered | Worse) and not _was_planned(incident):
+                operation = replace(operation, attempt=1)  # Nothing was tried yet.
+            return kind, who, describe(operation)
+        if kind == "attempt" and happening.note == _NO_PLAN:
+            return None  # Nothing was tried. Only the escalation is worth showing.
+        return _SHORTER.get(kind, kind), "council", self._consequence(happening, key)
+
+    def _consequence(self, happening: Happening, key: IncidentKey | None) -> str:
+        incident = self._council.incidents.get(key) if key is not None else None
+        if incident is None:
+            return happening.note
+        match happening.kind:
+            case "open":
+                return f"{len(incident.witnesses)} agents see it: it is an incident"
+            case "awaiting approval":
+                return f"enough agents accept; {why_it_asks(incident, self._council)}"
+            case "decided":
+                return self._counted(incident)
+            case "observed":
+                return f"{would_do(incident, self._council, self.resources)}; it may only observe"
+            case "certificate":
+                attempt, genesis = incident.attempt, self._council.genesis
+                name = self.certificates.get(incident.key, b"").hex()[:12]
+                return f"{name} signed by {len(attempt.signatures)} of {genesis.n}"
+            case "joined":
+                return f"{happening.note} is in trouble too, and joins it: too many others are open"
+            case "attempt":
+                return f"attempt {incident.attempt.number}: {happening.note}"
+            case "undoing":
+                return "the undo is fired"
+            case "handed over" if happening.note == _NO_PLAN:
+                return "no repair is known that would help: it is yours"
+            case _:
+                return happening.note
+
+    def _counted(self, incident: Incident) -> str:
+        proposal = incident.attempt.live
+        genesis = self._council.genesis
+        if proposal is None:
+            return ""
+        needed = voting.threshold_of(proposal.plan.risk, genesis)
+        accepts = proposal.count(Verdict.ACCEPT)
+        return f"accepted by {accepts} of {genesis.n} ({needed} needed)"
+
+
+def _was_planned(incident: Incident | None) -> bool:
+    """Check whether any attempt of ``incident`` had a plan."""
+    return incident is None or any(it.proposals for it in incident.attempts)
+
+
+def _moved(event: Event, by_ms: int) -> Event:
+    if event.ledger is not None:
+        return replace(event, ledger=replace(event.ledger, at_ms=event.ledger.at_ms + by_ms))
+    assert event.timeline is not None, "a story tells of batches and of incidents"
+    return replace(event, timeline=replace(event.timeline, at_ms=event.timeline.at_ms + by_ms))
+
+
+def _place_of(event: Event) -> int:
+    row = event.ledger or event.timeline
+    assert row is not None, "a story tells of batches and of incidents"
+    return row.sequence_number
+
+
+def _operations(happenings: Sequence[Happening]) -> tuple[str, ...]:
+    named = [
+        f"{happening.author}: {happening.operation.__struct_config__.tag}"
+        + (" (ignored)" if happening.kind == "ignored" else "")
+        for happening in happenings
+        if happening.operation is not None
+    ]
+    if len(named) > MAX_OPERATIONS:
+        return (*named[:MAX_OPERATIONS], f"council: {len(named) - MAX_OPERATIONS} more")
+    return tuple(named)

@@ -1,1 +1,0 @@
-"""What one module had that a folder of ``engine.orchestrators`` has in several."""

@@ -1,0 +1,115 @@
+"""LLM client for any model on Amazon Bedrock, using the Converse API."""
+
+import asyncio
+from typing import Any
+
+from engine.core.aws.daemon_thread import aside
+from engine.llm.bedrock_errors import refused
+from engine.llm.lazy_client import MakeClient, OneClient
+from engine.llm.model import NotWritten, Prompt, Reply, Usage
+
+_WHOLE = frozenset({"end_turn", "stop_sequence"})
+
+
+class ConverseModel:
+    """Client for one Bedrock model or inference profile."""
+
+    def __init__(
+        self,
+        model: str,
+        make_client: MakeClient,
+        within_s: float,
+        guardrail: str = "",
+        *,
+        is_slow: bool = False,
+        thinks: bool = True,
+    ) -> None:
+        """Configure the client for ``model``.
+
+        ``guardrail`` has the form ``ID:VERSION`` and applies to both prompt and answer. ``is_slow``
+        selects the flex service tier for background work, which may take longer but costs no more.
+        If ``thinks`` is false, reasoning is disabled; newer models otherwise reason by default and
+        bill for it.
+        """
+        self._model = model
+        self._client = OneClient(make_client)
+        self._within_s = within_s
+        self._guardrail = guardrail
+        self._extras: dict[str, Any] = {}
+        """Optional request parameters. Each is dropped once the model has rejected it."""
+        if is_slow:
+            self._extras["serviceTier"] = {"type": "flex"}
+        if not thinks:
+            self._extras["additionalModelRequestFields"] = {"thinking": {"type": "disabled"}}
+
+    async def name(self) -> str:
+        """Return the configured model id, inference profile id or ARN."""
+        return self._model
+
+    async def write(self, prompt: Prompt) -> Reply:
+        """Send ``prompt`` to the model and return its reply.
+
+        Raises:
+            NotWritten: The call failed or timed out.
+        """
+        asked: dict[str, Any] = {
+            "modelId": self._model,
+            "system": [{"text": prompt.system}],
+            "messages": [{"role": "user", "content": [{"text": prompt.user}]}],
+            "inferenceConfig": {"maxTokens": prompt.most_tokens},
+        }
+        if self._guardrail:
+            id_, _, version = self._guardrail.rpartition(":")
+            asked["guardrailConfig"] = {"guardrailIdentifier": id_, "guardrailVersion": version}
+        try:
+            async with asyncio.timeout(self._within_s):
+                answer = await aside(self._ask, asked)
+        except TimeoutError:
+            why = f"no answer within {self._within_s:.0f} s; raise within_s in [models]"
+            raise NotWritten(why, may_be_billed=True) from None
+        return _reply(answer)
+
+    def _ask(self, asked: dict[str, Any]) -> dict[str, Any]:
+        # Import boto3 only when needed, because that takes half a second.
+        from engine.core.aws.clients import AWS_ERRORS, code_of
+
+        while True:
+            extras = dict(self._extras)
+            try:
+                answer: dict[str, Any] = self._client.made().converse(**asked, **extras)
+            except AWS_ERRORS as error:
+                code = code_of(error)
+                unwanted = _unwanted(str(error)) if code == "ValidationException" else ""
+                if unwanted not in extras:
+                    raise refused(code, said=str(error)) from None
+                self._extras.pop(unwanted, None)
+            else:
+                return answer
+
+
+def _unwanted(said: str) -> str:
+    """Return the optional parameter that an error message refers to, or an empty string."""
+    words = said.lower()
+    if "tier" in words:
+        return "serviceTier"
+    about_fields = ("thinking", "extraneous key", "additionalmodelrequestfields")
+    return "additionalModelRequestFields" if any(it in words for it in about_fields) else ""
+
+
+def _reply(answer: dict[str, Any]) -> Reply:
+    content = answer.get("output", {}).get("message", {}).get("content", [])
+    text = "".join(str(part.get("text", "")) for part in content)
+    billed = answer.get("usage")
+    usage = None
+    if billed is not None:
+        usage = Usage(
+            int(billed.get("inputTokens", 0)),
+            int(billed.get("outputTokens", 0)),
+            int(billed.get("cacheReadInputTokens", 0)),
+            int(billed.get("cacheWriteInputTokens", 0)),
+        )
+    stop = str(answer.get("stopReason", ""))
+    why = "" if stop in _WHOLE else f"the answer was cut off ({stop or 'no reason given'})"
+    if stop == "guardrail_intervened":
+        why = "its guardrail stepped in"
+    return Reply(text, usage, is_whole=not why, why_not=why, wants_room=stop == "max_tokens")

@@ -1,0 +1,32 @@
+"""Loading of the LLM API key from a 0600 file or the environment, for the LLM worker only."""
+
+import os
+from collections.abc import Mapping
+from contextlib import AbstractContextManager
+from pathlib import Path
+
+from engine.core.codec import Malformed
+from engine.core.process.child_config import secret_in, withheld
+from engine.llm.settings import Models
+
+
+def read_key(models: Models, environment: Mapping[str, str] = os.environ) -> str:
+    """Return the LLM API key, or an empty string if none is configured.
+
+    Raises:
+        Malformed: The key is missing, or other users can read its file.
+    """
+    if models.key_variable:
+        if found := environment.get(models.key_variable, "").strip():
+            return found
+        raise Malformed(f"${models.key_variable} is empty; key_variable in [models] names it")
+    return secret_in(Path(models.key_file).expanduser(), "key") if models.key_file else ""
+
+
+def key_kept_from_others(models: Models | None) -> AbstractContextManager[Mapping[str, str]]:
+    """Return a context that removes the API key from this process's environment.
+
+    This keeps child processes from inheriting the key. The context yields the removed variable, to
+    be passed only to the LLM worker.
+    """
+    return withheld([models.key_variable] if models is not None else [])

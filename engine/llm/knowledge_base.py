@@ -1,0 +1,69 @@
+"""Client for an Amazon Bedrock knowledge base, using the Retrieve API."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from engine.core.aws.daemon_thread import aside
+from engine.llm.bedrock_errors import refused
+from engine.llm.lazy_client import OneClient
+from engine.llm.search_request import Hit
+
+MOST_TEXT = 20_000
+"""Maximum number of characters kept from a passage."""
+
+
+class KnowledgeBase:
+    """Client for one Bedrock knowledge base."""
+
+    def __init__(self, name: str, client_of: Callable[[str], Any]) -> None:
+        """Configure the client. The caller must apply its own timeout to queries.
+
+        Args:
+            name: The knowledge base id, or the path of an SSM parameter that holds it, since a
+                deployment may recreate the knowledge base.
+            client_of: Function that creates the boto3 client for an AWS service.
+        """
+        self.name = name
+        self._client = OneClient(partial(client_of, "bedrock-agent-runtime"))
+        self._parameters = OneClient(partial(client_of, "ssm"))
+
+    async def passages(self, text: str, most: int) -> list[Hit]:
+        """Return the passages that match ``text``, best first. Several may be from one document.
+
+        Raises:
+            NotWritten: The query failed.
+        """
+        answer = await aside(self._ask, text, most)
+        found = (_hit(it) for it in answer.get("retrievalResults") or ())
+        return [it for it in found if it.place]
+
+    def _ask(self, text: str, most: int) -> dict[str, Any]:
+        # Import boto3 only when needed, because that takes half a second.
+        from engine.core.aws.clients import AWS_ERRORS, code_of
+
+        try:
+            answer: dict[str, Any] = self._client.made().retrieve(
+                knowledgeBaseId=self._id(),
+                retrievalQuery={"text": text},
+                retrievalConfiguration={"vectorSearchConfiguration": {"numberOfResults": most}},
+            )
+        except AWS_ERRORS as error:
+            raise refused(
+                code_of(error), "knowledge base", "bedrock:Retrieve", str(error)
+            ) from None
+        return answer
+
+    def _id(self) -> str:
+        if not self.name.startswith("/"):
+            return self.name
+        return str(self._parameters.made().get_parameter(Name=self.name)["Parameter"]["Value"])
+
+
+def _hit(result: dict[str, Any]) -> Hit:
+    """Convert a retrieval result to a hit with its document's address, for any source type."""
+    location = result.get("location") or {}
+    parts = [it for it in location.values() if isinstance(it, dict)]
+    place = next((str(it[key]) for it in parts for key in ("uri", "url", "id") if it.get(key)), "")
+    text = str((result.get("content") or {}).get("text", ""))[:MOST_TEXT]
+    return Hit(place, text, float(result.get("score") or 0.0))

@@ -1,0 +1,124 @@
+"""MCP client for one external server: lists its tools and calls them sequentially."""
+
+from contextlib import suppress
+from typing import Any
+
+import msgspec
+
+from engine.core.codec import Malformed
+from engine.llm.mcp import messages, stateless
+from engine.llm.mcp.transports import Wire
+
+MOST_PAGES = 20
+"""Maximum number of pages read from a server's tool list."""
+_NAME = {"name": "incident-commander", "version": "1"}
+
+
+class Refused(Malformed):
+    """The MCP server responded with a JSON-RPC error."""
+
+    def __init__(self, fault: messages.Fault) -> None:
+        """Use the server's error message as the exception message."""
+        super().__init__(fault.message)
+        self.fault = fault
+
+
+class Client:
+    """A client session with one MCP server."""
+
+    def __init__(self, wire: Wire) -> None:
+        """Use ``wire`` as the transport."""
+        self._wire = wire
+        self._number = 0
+        self._about: dict[str, Any] = {}
+        """Client metadata sent with each request in the stateless revision, which has no handshake."""
+        self._forms: dict[str, dict[str, Any]] = {}
+
+    async def hello(self) -> None:
+        """Perform the ``initialize`` handshake, or fall back to the stateless revision.
+
+        The handshake is tried first because older servers may ignore unknown requests, whereas
+        newer ones reject the handshake explicitly.
+
+        Raises:
+            Malformed: The server supports no protocol revision that this client does.
+        """
+        greeting = {
+            "protocolVersion": messages.VERSIONS[0],
+            "capabilities": {},
+            "clientInfo": _NAME,
+        }
+        try:
+            said = await self.ask("initialize", greeting)
+        except Refused as refusal:
+            await self._without_greeting(refusal)
+            return
+        if said.get("protocolVersion") not in messages.VERSIONS:
+            raise Malformed(f"it speaks MCP {said.get('protocolVersion')} only")
+        await self._wire.send(messages.notification("notifications/initialized"))
+
+    async def _without_greeting(self, refusal: Refused) -> None:
+        self._about = {"_meta": stateless.said_by(_NAME)}
+        try:
+            spoken = (await self.ask("server/discover", {})).get("supportedVersions")
+        except Refused as error:
+            if error.fault.code != stateless.UNSUPPORTED:
+                raise refusal from None
+            spoken = error.fault.data.get("supported") if isinstance(error.fault.data, dict) else []
+        if not isinstance(spoken, list) or stateless.REVISION not in spoken:
+            known = ", ".join(map(str, spoken)) if isinstance(spoken, list) else "another revision"
+            raise Malformed(f"it speaks MCP {known} only")
+
+    async def tools(self) -> dict[str, dict[str, Any]]:
+        """Return the input schema of each of the server's tools, by tool name."""
+        found: dict[str, dict[str, Any]] = {}
+        params: dict[str, Any] = {}
+        for _ in range(MOST_PAGES):
+            page = await self.ask("tools/list", params)
+            tools = page.get("tools")
+            for it in tools if isinstance(tools, list) else []:
+                if isinstance(it, dict) and isinstance(it.get("inputSchema"), dict):
+                    with suppress(Malformed):  # Skip tools with invalid header annotations.
+                        if self._about:
+                            stateless.mirrored(it["inputSchema"])
+                        found[str(it.get("name"))] = it["inputSchema"]
+            if not page.get("nextCursor"):
+                break
+            params = {"cursor": page["nextCursor"]}
+        self._forms = found
+        return found
+
+    async def call(self, tool: str, arguments: dict[str, Any]) -> dict[str, Any]:
+        """Call ``tool`` and return its result."""
+        return await self.ask("tools/call", {"name": tool, "arguments": arguments})
+
+    async def ask(self, method: str, params: dict[str, Any]) -> dict[str, Any]:
+        """Send one request and return its result.
+
+        Raises:
+            Malformed: The server returned an error, disconnected or sent an invalid message.
+        """
+        self._number += 1
+        asked = messages.request(self._number, method, {**params, **self._about})
+        form = self._forms.get(str(params.get("name")), {})
+        await self._wire.send(asked, stateless.headers_of(asked, form))
+        while True:
+            message = await self._wire.receive()
+            if message.method:
+                await self._decline(message)
+            elif message.id == self._number:
+                if message.error is not None:
+                    raise Refused(message.error)
+                result = message.result or {}
+                if result.get("resultType", stateless.COMPLETE) != stateless.COMPLETE:
+                    raise Malformed("it wants to be told more first, which nobody here does")
+                return result
+
+    async def _decline(self, asked: messages.Message) -> None:
+        """Answer a ping from the server, and reject its other requests, such as for a model or files."""
+        if asked.method == "ping":
+            await self._wire.send(messages.answer(asked.id, {}))
+        elif asked.id is not msgspec.UNSET:
+            await self._wire.send(
+                messages.failure(asked.id, messages.NO_SUCH_METHOD, "nothing is offered here")
+            )

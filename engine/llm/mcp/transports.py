@@ -1,0 +1,290 @@
+"""MCP client transports: a child process's stdin and stdout, or HTTP."""
+
+import asyncio
+import os
+from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from tempfile import TemporaryFile
+from typing import IO, Protocol
+
+import aiohttp
+import msgspec
+
+from engine.core.codec import Malformed
+from engine.core.io.http_body import up_to
+from engine.core.process.parent_watch import dying_with
+from engine.core.process.supervisor import end
+from engine.llm.mcp import messages
+from engine.llm.mcp.messages import Message
+from engine.llm.mcp.server_sent_events import Events
+
+_ALWAYS = ("PATH", "HOME", "LANG")
+_SESSION, _VERSION = "Mcp-Session-Id", "MCP-Protocol-Version"
+_TOLD = 8_192
+"""Number of bytes read from an error message.
+
+It is large so that redaction sees a whole secret before the text is truncated.
+"""
+NO_HEADERS: Mapping[str, str] = {}
+_LEAST_PAUSE_S = 0.1
+"""Minimum delay before reconnecting to an event stream, regardless of the server's retry value."""
+
+
+class Wire(Protocol):
+    """A connection to one MCP server."""
+
+    async def send(self, message: Message, headers: Mapping[str, str] = NO_HEADERS) -> None:
+        """Send ``message``, with ``headers`` if the transport supports them.
+
+        Raises:
+            Malformed: The message could not be delivered.
+        """
+        ...
+
+    async def receive(self) -> Message:
+        """Return the next message from the server.
+
+        Raises:
+            Malformed: The connection ended or the data is not a valid message.
+        """
+        ...
+
+
+# --- stdio ----------------------------------------------------------------------------------------
+
+
+class Pipes:
+    """Transport to an MCP server that runs as a child process, with one message per line."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Use the child's stdout ``reader`` and stdin ``writer``."""
+        self._reader, self._writer = reader, writer
+        self._waiting: list[Message] = []
+        self._printed: Malformed | None = None
+        """The error for the first output line that was not a JSON-RPC message, if any."""
+
+    async def send(
+        self,
+        message: Message,
+        headers: Mapping[str, str] = NO_HEADERS,
+    ) -> None:
+        """Write ``message`` to the server.
+
+        If the server has exited, ``receive`` reports the error.
+        """
+        with suppress(BrokenPipeError, ConnectionResetError):
+            self._writer.write(messages.written(message))
+            await self._writer.drain()
+
+    async def receive(self) -> Message:
+        """Read the next message from the server."""
+        while not self._waiting:
+            try:
+                line = await self._reader.readline()
+            except ValueError:
+                raise messages.too_long() from None
+            if not line:
+                raise self._printed or Malformed("it ended in the middle of a request")
+            if line.lstrip(b" \t[").startswith(b"{"):
+                self._waiting = messages.heard(line)
+            elif line.strip() and self._printed is None:
+                text = line[:_TOLD].decode(errors="replace").strip()
+                self._printed = Malformed(f"it printed what is no message of JSON-RPC: {text}")
+        return self._waiting.pop(0)
+
+
+@asynccontextmanager
+async def process(command: Sequence[str], environment: Collection[str]) -> AsyncGenerator[Wire]:
+    """Start the server ``command``, yield its transport, and stop the server on exit.
+
+    The server gets only PATH, HOME, LANG and the variables named in ``environment``.
+
+    Raises:
+        Malformed: The server cannot be started.
+    """
+    seen = {name: os.environ[name] for name in (*_ALWAYS, *environment) if name in os.environ}
+    with TemporaryFile() as complaints:
+        async with _child(command, seen, complaints) as wire:
+            try:
+                yield wire
+            except Malformed as error:
+                raise Malformed(f"{error}{_last_words(complaints)}") from None
+
+
+def _last_words(complaints: IO[bytes]) -> str:
+    """Format the last line of a server's stderr, which usually explains why it exited."""
+    complaints.seek(max(0, complaints.seek(0, os.SEEK_END) - _TOLD))
+    lines = complaints.read().decode(errors="replace").strip().splitlines()
+    return f"; it said: {lines[-1]}" if lines else ""
+
+
+@asynccontextmanager
+async def _child(
+    command: Sequence[str], seen: Mapping[str, str], complaints: IO[bytes]
+) -> AsyncGenerator[Wire]:
+    try:
+        child = await asyncio.create_subprocess_exec(
+            *command,
+            stdin=asyncio.subprocess.PIPE,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=complaints,
+            env=seen,
+            limit=messages.MAX_BYTES,
+            start_new_session=True,
+            preexec_fn=dying_with(os.getpid()),
+        )
+    except OSError as error:
+        raise Malformed(f"{command[0]}: cannot be started: {error.strerror}") from None
+    try:
+        assert child.stdout is not None
+        assert child.stdin is not None
+        yield Pipes(child.stdout, child.stdin)
+    finally:
+        await end(child)
+
+
+# --- HTTP -----------------------------------------------------------------------------------------
+
+
+class Posts:
+    """MCP "streamable HTTP" transport.
+
+    Each request is a POST, answered by JSON or an event stream.
+    """
+
+    def __init__(self, session: aiohttp.ClientSession, url: str) -> None:
+        """Send requests to ``url`` using ``session``."""
+        self._session, self._url = session, url
+        self._headers: dict[str, str] = {}
+        self._response: aiohttp.ClientResponse | None = None
+        self._events = Events()
+        self._waiting: list[Message] = []
+
+    async def send(self, message: Message, headers: Mapping[str, str] = NO_HEADERS) -> None:
+        """POST ``message`` to the server. Use ``receive`` to read the response."""
+        response = await self._asked(
+            "POST", {**self._headers, **headers}, messages.written(message)
+        )
+        if response.status >= 300:
+            said = b""
+            with suppress(aiohttp.ClientError):
+                said = await up_to(_TOLD, response.content)
+            response.release()
+            if refusal := _refusal(said, message):
+                self._waiting = [refusal]
+                return
+            told = f"{response.status} {response.reason}: {said.decode(errors='replace')}"
+            raise Malformed(f"{self._url} answered {told}")
+        if _SESSION in response.headers:
+            self._headers[_SESSION] = response.headers[_SESSION]
+        if message.method and message.id is not msgspec.UNSET:
+            self.close()
+            self._response, self._events, self._waiting = response, Events(), []
+        else:
+            response.release()
+
+    async def _asked(
+        self, method: str, headers: Mapping[str, str], body: bytes | None = None
+    ) -> aiohttp.ClientResponse:
+        try:
+            # A redirect could leak the token to another host.
+            return await self._session.request(
+                method, self._url, data=body, headers=headers, allow_redirects=False
+            )
+        except aiohttp.ClientError as error:
+            raise Malformed(f"{self._url} cannot be reached: {error}") from None
+
+    async def receive(self) -> Message:
+        """Return the next message of the current response."""
+        while not self._waiting:
+            self._waiting = messages.heard(await self._more())
+        return self._heard(self._waiting.pop(0))
+
+    async def _more(self) -> bytes:
+        if self._response is None:
+            raise Malformed("it answered nothing")
+        if self._response.content_type == "text/event-stream":
+            return await self._event()
+        try:
+            body = await up_to(messages.MAX_BYTES + 1, self._response.content)
+        except aiohttp.ClientError as error:
+            raise Malformed(f"it broke off: {error}") from None
+        if len(body) > messages.MAX_BYTES:
+            raise messages.too_long()
+        self.close()
+        return body
+
+    async def _event(self) -> bytes:
+        """Return the data of the next non-empty server-sent event.
+
+        If the server closes the connection before it has answered, the stream is resumed from the
+        last event id. The caller must set the timeout.
+        """
+        while self._response is not None:
+            why = "it ended in the middle of a request"
+            try:
+                while line := await self._response.content.readline():
+                    if data := self._events.take(line):
+                        return data
+            except aiohttp.ClientError as error:
+                why = f"it broke off: {error}"
+            except ValueError as error:
+                raise error if isinstance(error, Malformed) else messages.too_long() from None
+            self.close()
+            self._events.cut_off()
+            if not self._events.last:
+                raise Malformed(why)
+            await asyncio.sleep(max(self._events.pause_s, _LEAST_PAUSE_S))
+            headers = {
+                **self._headers,
+                "Accept": "text/event-stream",
+                "Last-Event-ID": self._events.last,
+            }
+            self._response = await self._asked("GET", headers)
+            if self._response.content_type != "text/event-stream" or self._response.status != 200:
+                raise Malformed(f"{why}, and does not go on: {self._response.status}")
+        raise Malformed("it answered nothing")
+
+    def _heard(self, message: Message) -> Message:
+        version = (message.result or {}).get("protocolVersion")
+        if isinstance(version, str):
+            self._headers[_VERSION] = version  # All later requests must send this header.
+        return message
+
+    def close(self) -> None:
+        """Close the current HTTP response."""
+        if self._response is not None:
+            self._response.close()
+            self._response = None
+
+
+@asynccontextmanager
+async def behind(url: str, token_variable: str) -> AsyncGenerator[Wire]:
+    """Yield a transport to ``url``, with the bearer token from ``token_variable`` if that is set.
+
+    Raises:
+        Malformed: The environment variable is missing or empty.
+    """
+    headers = {"Accept": "application/json, text/event-stream", "Content-Type": "application/json"}
+    if token_variable:
+        token = os.environ.get(token_variable, "")
+        if not token:
+            raise Malformed(f"the variable {token_variable} is empty; set it to the server's token")
+        headers["Authorization"] = f"Bearer {token}"
+    async with aiohttp.ClientSession(
+        headers=headers, read_bufsize=messages.MAX_BYTES, cookie_jar=aiohttp.DummyCookieJar()
+    ) as session:
+        wire = Posts(session, url)
+        try:
+            yield wire
+        finally:
+            wire.close()
+
+
+def _refusal(said: bytes, asked: Message) -> Message | None:
+    """Return the JSON-RPC error in the body of an HTTP error response, or None."""
+    try:
+        found = messages.read(said)
+    except Malformed:
+        return None
+    return msgspec.structs.replace(found, id=asked.id) if found.error is not None else None

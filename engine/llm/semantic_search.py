@@ -1,0 +1,243 @@
+"""Semantic runbook search, using a knowledge base or re-ranking keyword results by embeddings.
+
+The caller already has keyword results, so each provider is tried only once, within the shared LLM
+budget. If none answers in time, the error is reported and the keyword ranking is kept.
+"""
+
+import asyncio
+import secrets
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from hashlib import blake2b
+from typing import Any, Protocol, TypeVar
+
+import aiohttp
+
+from engine.core.clock import Clock
+from engine.llm.budget import Accounts, Call, Settled
+from engine.llm.credentials import read_key
+from engine.llm.knowledge_base import KnowledgeBase
+from engine.llm.model import Embedded, NotWritten, Usage
+from engine.llm.openai_model import OpenAiModel
+from engine.llm.prices import KNOWLEDGE_BASE, price_of
+from engine.llm.prompt import clean
+from engine.llm.ranking import ranked
+from engine.llm.search_request import Hit, Hits, Lookup
+from engine.llm.settings import Models
+from engine.llm.titan import Titan
+
+T = TypeVar("T")
+
+WITHIN_S = 3.0
+"""Timeout for one provider. Better ranking is not worth a longer wait."""
+REST_MS = 60_000
+"""A provider that failed is skipped for this long, so that an on-call user does not wait for it twice."""
+TASK = "find"
+MOST_CHARACTERS = 1_000
+"""Maximum length of a query. A knowledge base accepts no more."""
+MOST_OF_TEXT = 4_000
+"""Maximum number of characters of a runbook that are embedded."""
+MOST_CANDIDATES = 20
+PASSAGES_EACH = 3
+"""Approximate number of passages requested per wanted document, since a knowledge base returns passages."""
+MOST_AT_ONCE = 8
+MOST_KEPT = 5_000
+"""Maximum number of embeddings cached in memory, so that each runbook is paid for only once."""
+
+
+class Embeds(Protocol):
+    """A remote service that computes text embeddings."""
+
+    name: str
+
+    async def embed(self, text: str) -> Embedded:
+        """Return the embedding of ``text``. Raise ``NotWritten`` on failure."""
+        ...
+
+
+class OfServer:
+    """An embedding model on the user's OpenAI-compatible server."""
+
+    def __init__(self, name: str, model: OpenAiModel) -> None:
+        self.name = name
+        self._model = model
+
+    async def embed(self, text: str) -> Embedded:
+        """Return the embedding of ``text``."""
+        return await self._model.embed(text)
+
+
+class Looker:
+    """Semantic runbook search with budget accounting and a cooldown for failed providers."""
+
+    def __init__(
+        self,
+        models: Models,
+        accounts: Accounts,
+        clock: Clock,
+        base: KnowledgeBase | None = None,
+        titan: Embeds | None = None,
+    ) -> None:
+        """Use the knowledge base ``base``, or the embeddings of ``titan`` if it is absent or fails."""
+        self._models = models
+        self._accounts = accounts
+        self._clock = clock
+        self._base = base
+        self._titan = titan
+        self._resting: dict[str, tuple[int, str]] = {}
+        """The end of the cooldown and the last error of each failed provider, by name."""
+        self._vectors: OrderedDict[bytes, tuple[float, ...]] = OrderedDict()
+
+    async def look(self, lookup: Lookup) -> Hits:
+        """Return the runbooks that match ``lookup``, or the reason why the search failed."""
+        text = clean(lookup.text)[:MOST_CHARACTERS].strip()
+        why = ""
+        if self._base is not None and text:
+            found = await self._asked(
+                self._base.name, partial(self._in_base, self._base, text, lookup.most)
+            )
+            if found.hits:
+                return found
+            why = found.why
+        if self._titan is not None and text and lookup.candidates:
+            found = await self._asked(
+                self._titan.name, partial(self._by_vectors, self._titan, text, lookup)
+            )
+            return found if found.hits or not why else Hits(by=found.by, why=f"{why}; {found.why}")
+        return Hits(by=self._base.name if self._base is not None else "", why=why)
+
+    async def _asked(self, name: str, work: Callable[[], Awaitable[Sequence[Hit]]]) -> Hits:
+        """Run one provider's search with a timeout.
+
+        After a failure, skip the provider for a while.
+        """
+        rests_until_ms, why = self._resting.get(name, (0, ""))
+        if self._clock.unix_ms() < rests_until_ms:
+            return Hits(by=name, why=f"{name}: {why}")
+        try:
+            async with asyncio.timeout(WITHIN_S):
+                hits = tuple(await work())
+        except (NotWritten, TimeoutError) as error:
+            why = str(error) or f"no answer within {WITHIN_S:.0f} s"
+            self._resting[name] = self._clock.unix_ms() + REST_MS, why
+            return Hits(by=name, why=f"{name}: {why}")
+        return Hits(hits, name, "" if hits else f"{name}: nothing fits")
+
+    # --- knowledge base ---------------------------------------------------------------------------
+
+    async def _in_base(self, base: KnowledgeBase, text: str, most: int) -> Sequence[Hit]:
+        # The knowledge base reports no usage, so the reserved cost remains. It is small because
+        # queries are short.
+        hits = await self._paid(
+            KNOWLEDGE_BASE,
+            [text],
+            lambda: base.passages(text, most * PASSAGES_EACH),
+            lambda _: None,
+        )
+        best: dict[str, Hit] = {}
+        for hit in hits:
+            best.setdefault(hit.place, hit)
+        return list(best.values())[:most]
+
+    # --- embeddings -------------------------------------------------------------------------------
+
+    async def _by_vectors(self, titan: Embeds, text: str, lookup: Lookup) -> Sequence[Hit]:
+        candidates = lookup.candidates[:MOST_CANDIDATES]
+        texts = [text, *(clean(it.text)[:MOST_OF_TEXT] for it in candidates)]
+        question, *vectors = await self._vectors_of(titan, texts)
+        order = ranked([it.score for it in candidates], question, vectors)
+        return [Hit(candidates[place].place, "", score) for place, score in order[: lookup.most]]
+
+    async def _vectors_of(self, titan: Embeds, texts: Sequence[str]) -> list[tuple[float, ...]]:
+        keys = [blake2b(it.encode(), digest_size=16).digest() for it in texts]
+        known = {key: self._vectors[key] for key in keys if key in self._vectors}
+        new = {key: it for key, it in zip(keys, texts, strict=True) if key not in known}
+
+        async def embed_all() -> list[Embedded]:
+            turn = asyncio.Semaphore(MOST_AT_ONCE)
+
+            async def embed(it: str) -> Embedded:
+                async with turn:
+                    return await titan.embed(it)
+
+            asked = [asyncio.ensure_future(embed(it)) for it in new.values()]
+            try:
+                return await asyncio.gather(*asked)
+            finally:
+                for it in asked:
+                    it.cancel()
+
+        if new:
+            made = await self._paid(
+                titan.name,
+                [*new.values()],
+                embed_all,
+                lambda them: Usage(sum(it.tokens for it in them)),
+            )
+            known |= zip(new, (it.vector for it in made), strict=True)
+            self._vectors.update(known)
+            while len(self._vectors) > MOST_KEPT:
+                self._vectors.popitem(last=False)
+        return [known[key] for key in keys]
+
+    # --- cost accounting --------------------------------------------------------------------------
+
+    async def _paid(
+        self,
+        name: str,
+        texts: Sequence[str],
+        work: Callable[[], Awaitable[T]],
+        used: Callable[[T], Usage | None],
+    ) -> T:
+        """Run ``work``, reserving its worst-case cost first and recording the actual cost after."""
+        price = price_of(name, self._models.price, is_here=self._models.embeds_here)
+        if price is None:
+            raise NotWritten(
+                f'nobody knows what it costs; say it: [models.price] "{name}" = {{ input = 0.1, output = 0 }}'
+            )
+        worst = price.cost(Usage(sum(64 + len(it.encode()) // 3 for it in texts)))
+        call = Call(secrets.token_hex(8), "", TASK, TASK, name, worst)
+        number = self._accounts.reserve(call, self._models.most, self._clock.unix_ms())
+        if isinstance(number, str):
+            raise NotWritten(number)
+        try:
+            done = await work()
+        except NotWritten as error:
+            # If there were several calls, some may have been billed.
+            usage = None if error.may_be_billed or len(texts) > 1 else Usage()
+            self._accounts.settle(number, Settled("failed", f"{name}: {error}", usage))
+            raise
+        except asyncio.CancelledError:
+            self._accounts.settle(number, Settled("failed", f"{name}: no answer in time"))
+            raise
+        usage = used(done)
+        cost = price.cost(usage) if usage is not None else worst
+        self._accounts.settle(number, Settled("accepted", "", usage, cost, strong_cost=cost))
+        return done
+
+
+def looker_in(
+    models: Models, accounts: Accounts, clock: Clock, session: aiohttp.ClientSession | None = None
+) -> Looker:
+    """Create the semantic searcher from the settings.
+
+    ``session`` is used for a self-hosted server.
+    """
+
+    def client(service: str) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
+        from engine.core.aws.clients import client
+
+        return client(service, int(WITHIN_S), models.profile, attempts=1)
+
+    base: KnowledgeBase | None = None
+    titan: Embeds | None = None
+    if models.knowledge_base:
+        base = KnowledgeBase(models.knowledge_base, client)
+    if models.embedding and not models.bedrock and session is not None:
+        key = partial(read_key, models)
+        server = OpenAiModel(models.url, models.embedding, key, session, WITHIN_S)
+        titan = OfServer(models.embedding, server)
+    elif models.embedding and models.bedrock:
+        titan = Titan(models.embedding, partial(client, "bedrock-runtime"))
+    return Looker(models, accounts, clock, base, titan)

@@ -1,0 +1,200 @@
+"""The ``[models]`` settings: which LLMs to use, and the budget.
+
+The API key is not part of the settings; see ``engine.llm.credentials``.
+"""
+
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Annotated
+from urllib.parse import urlsplit
+
+import msgspec
+
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import tables_in
+from engine.core.paths import RunPaths
+from engine.core.process.child_config import leave_orders, orders_in
+from engine.llm.prices import Dollars, Price
+
+LOOPBACK = frozenset({"127.0.0.1", "::1", "localhost"})
+CHEAP_ON_BEDROCK = "us.anthropic.claude-haiku-5-5"
+STRONG_ON_BEDROCK = "us.anthropic.claude-opus-5-5"
+_GEOGRAPHIES = {
+    "us-gov-": "us-gov",
+    "us-": "us",
+    "eu-": "eu",
+    "ap-northeast-1": "jp",
+    "ap-northeast-3": "jp",
+    "ap-southeast-2": "au",
+    "ap-southeast-4": "au",
+}
+"""The geography of the Claude inference profile for each region prefix.
+
+Any region can use the global profile.
+"""
+GUARDRAIL, KNOWLEDGE_BASE = "IC_GUARDRAIL", "IC_KNOWLEDGE_BASE"
+"""Environment variables through which a deployment passes its guardrail and knowledge base to the LLM worker."""
+_GUARDRAIL = re.compile(r"[\w:/.-]{1,2048}:(?:DRAFT|\d{1,8})")
+_KNOWLEDGE_BASE = re.compile(r"[0-9A-Za-z]{1,10}|/[\w./-]{1,1000}")
+_VARIABLE = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,99}")
+
+
+class Most(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Spending limits in dollars per incident, day and month."""
+
+    incident: Dollars = 0.5
+    day: Dollars = 5.0
+    month: Dollars = 50.0
+
+
+class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The LLM settings, from the ``[models]`` table."""
+
+    url: str = ""
+    """URL of an OpenAI-compatible server, such as Ollama, vLLM or llama.cpp."""
+    bedrock: bool = False
+    """Whether to use Amazon Bedrock.
+
+    If ``url`` is also set, Bedrock is the fallback for answers that fail validation.
+    """
+    model: str = ""
+    """The model to try first. Defaults to the server's first model, or a cheap model on Bedrock."""
+    strong: str = ""
+    """The fallback model for answers that fail validation.
+
+    Defaults to none, or a strong model on Bedrock.
+    """
+    key_file: str = ""
+    """Path of a file with mode 0600 that holds the server's API key."""
+    key_variable: str = ""
+    """Name of the environment variable that holds the API key, as an alternative to ``key_file``."""
+    profile: str = ""
+    """The AWS profile for Bedrock calls. The default credentials are used if it is empty."""
+    guardrail: str = ""
+    """A Bedrock guardrail, as ``ID:VERSION``, applied to prompts and answers."""
+    knowledge_base: str = ""
+    """A Bedrock knowledge base for semantic runbook search, given by its id or the path of an SSM parameter that holds the id."""
+    embedding: str = ""
+    """The embedding model that re-ranks keyword search results: a Titan model with ``bedrock``, otherwise a model on the server."""
+    within_s: Annotated[int, msgspec.Meta(ge=5, le=900)] = 120
+    """Timeout in seconds for one LLM answer."""
+    most: Most = Most()
+    price: dict[str, Price] = {}
+    """Prices by model name, for models that are missing or outdated in the bundled table."""
+
+    def __post_init__(self) -> None:
+        """Reject settings that name no LLM provider, are malformed or would expose the API key."""
+        if not self.url and not self.bedrock:
+            raise ValueError('name a server, url = "http://127.0.0.1:11434/v1", or bedrock = true')
+        if self.key_file and self.key_variable:
+            raise ValueError("name key_file or key_variable, not both")
+        if self.key_variable and not _VARIABLE.fullmatch(self.key_variable):
+            # Do not echo the value: it may be the key itself, which must not reach a log.
+            raise ValueError("key_variable is the name of an environment variable, not the key")
+        if self.url:
+            self._check_url()
+        if self.guardrail and not (self.bedrock and _GUARDRAIL.fullmatch(self.guardrail)):
+            raise ValueError('guardrail is "ID:VERSION", and needs bedrock = true')
+        if self.knowledge_base and not (
+            self.bedrock and _KNOWLEDGE_BASE.fullmatch(self.knowledge_base)
+        ):
+            raise ValueError("knowledge_base is an id of ten letters, and needs bedrock = true")
+
+    def _check_url(self) -> None:
+        try:
+            parts = urlsplit(self.url)
+            good = parts.scheme in ("http", "https") and bool(parts.hostname)
+        except ValueError:
+            parts, good = urlsplit(""), False
+        if not good:
+            raise ValueError("url is none; it looks like http://127.0.0.1:11434/v1")
+        if parts.username or parts.password or parts.query:
+            raise ValueError("url holds a secret; write it into a file that key_file names")
+        has_key = bool(self.key_file or self.key_variable)
+        if has_key and parts.scheme == "http" and not self.is_here:
+            raise ValueError("url must be https: the key would go there in clear text")
+
+    @property
+    def is_here(self) -> bool:
+        """Whether the LLM server is on this machine."""
+        return urlsplit(self.url).hostname in LOOPBACK
+
+    @property
+    def embeds_here(self) -> bool:
+        """Whether embeddings are computed on this machine and are therefore free."""
+        return bool(self.embedding) and not self.bedrock and self.is_here
+
+    def on_bedrock(self, region: str) -> tuple[str, str]:
+        """Return the first-choice and fallback Bedrock models for ``region``; "" means none.
+
+        The defaults depend on the region because an inference profile works only in its own geography.
+        """
+        cheap, strong = self.cheap_on_bedrock, self.strong_on_bedrock
+        return (
+            cheap if self.model else _called_from(region, cheap),
+            strong if self.strong else _called_from(region, strong),
+        )
+
+    @property
+    def cheap_on_bedrock(self) -> str:
+        """The first-choice Bedrock model (by default a US profile).
+
+        Empty if the user's server goes first.
+        """
+        return "" if self.url or not self.bedrock else self.model or CHEAP_ON_BEDROCK
+
+    @property
+    def strong_on_bedrock(self) -> str:
+        """The fallback Bedrock model (by default a US profile). Empty if Bedrock is not used."""
+        return (self.strong or STRONG_ON_BEDROCK) if self.bedrock else ""
+
+
+def _called_from(region: str, profile: str) -> str:
+    """Return the variant of an inference profile for ``region``, or unchanged without a region."""
+    if not region or not profile:
+        return profile
+    geography = next((it for begins, it in _GEOGRAPHIES.items() if region.startswith(begins)), "")
+    return f"{geography or 'global'}.{profile.partition('.')[2]}"
+
+
+def with_deployed(models: Models, environment: Mapping[str, str]) -> Models:
+    """Fill in the guardrail and knowledge base from a deployment's environment if they are unset."""
+    if not models.bedrock:
+        return models
+    return msgspec.structs.replace(
+        models,
+        guardrail=models.guardrail or environment.get(GUARDRAIL, ""),
+        knowledge_base=models.knowledge_base or environment.get(KNOWLEDGE_BASE, ""),
+    )
+
+
+def read_models(path: Path) -> Models | None:
+    """Read the ``[models]`` table from a TOML file, or return None if there is none.
+
+    Raises:
+        Malformed: The file or the table is invalid.
+    """
+    try:
+        found = tables_in(path).get("models")
+        return None if found is None else msgspec.convert(found, Models)
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
+    except msgspec.ValidationError as error:
+        raise Malformed(f"{path}: models: {error}; see docs/models.md for the form") from None
+
+
+def write_models(paths: RunPaths, models: Models) -> None:
+    """Save the LLM settings in the data directory for the LLM worker's next start."""
+    leave_orders(paths.scribe_orders, models)
+
+
+def ordered_models(paths: RunPaths) -> Models:
+    """Read the LLM settings that were saved in the data directory for the LLM worker.
+
+    Raises:
+        Malformed: The file is missing or invalid.
+    """
+    return orders_in(paths.scribe_orders, Models)

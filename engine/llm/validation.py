@@ -1,0 +1,243 @@
+"""Validation of an LLM's answer before it is shown to anyone. No I/O.
+
+The checks do not judge quality. They verify that each claim has a source: a number must be in the
+cited evidence, a quoted line in the diff, and a command in text that this program generated.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+import msgspec
+
+from engine.analysis.diagnosis.diffs import is_changed
+from engine.llm.answer_schema import MOST_CHARACTERS, MOST_CITED, Draft, Said, read_draft
+from engine.llm.command_detection import commands_in
+from engine.llm.prompt import Briefing, change_lines, clean, one_line
+from engine.llm.request import Order, Task
+from engine.llm.routes import ROUTES
+
+REPEATED = 4
+"""A phrase of this many words that occurs twice in one sentence means that the LLM is looping."""
+SAME = 0.9
+"""Two sentences count as duplicates if they share this fraction of their words."""
+STEM = 5
+ENOUGH = 5
+"""An answer with this many content words is long enough, even if the built-in first line has more."""
+LEAST_QUOTED = 4
+"""Minimum number of letters and digits in a quote for it to identify a diff line."""
+
+_NUMBER = re.compile(r"(?<![\w.])(\d+(?:,\d{3})*(?:\.\d+)?)(?:\s?(%|[a-zA-Z]+))?")
+_UNITS = {
+    "%": "%",
+    "percent": "%",
+    **dict.fromkeys(("ms", "millisecond", "milliseconds"), "ms"),
+    **dict.fromkeys(("s", "sec", "second", "seconds"), "s"),
+    **dict.fromkeys(("min", "mins", "minute", "minutes"), "min"),
+    **dict.fromkeys(("h", "hour", "hours"), "h"),
+    **dict.fromkeys(("d", "day", "days"), "d"),
+}
+_LINK = re.compile(
+    r"\b[a-z][a-z0-9+.-]*://\S+|\bwww\.\S+|\b[\w.-]+@[\w-]+\.\w+"
+    r"|\b(?:[a-z0-9-]+\.)+(?:com|net|org|io|dev|sh|app|info|biz|xyz|top|ru|cn|me|co|ai)\b(?:/\S*)?",
+    re.IGNORECASE,
+)
+_DEEDS = {
+    "restart": r"\brestart|\breboot",
+    "roll back": r"\broll(?:s|ed|ing)?[ -]?back|\broll(?:s|ed|ing)? \w+ back|\brevert",
+    "delete": r"\bdelet|\btruncat|\bpurg|\bwipe\b|\bdrop the (?:table|database|index|volume)",
+    "empty": r"\bflush|\bemptied\b|\bempty the\b",
+    "switch off": r"\bdisabl|\b(?:switch|turn)(?:ed)? (?:it )?off",
+    "scale": r"\bscaled\b|\bscale (?:up|down|out|in|it)\b",
+}
+"""Patterns for actions on a service.
+
+They avoid matching nouns and faults that contain the same word.
+"""
+_DEED = {name: re.compile(pattern, re.IGNORECASE) for name, pattern in _DEEDS.items()}
+_TOLD = re.compile(r"[^\W_]+")
+_YES_OR_NO = re.compile(r"\W*(?:yes|no|yep|nope|ja|nein|true|false|correct)\b", re.IGNORECASE)
+_SAYS_LITTLE = (
+    "the and are was were been has have had does did not for from with that this there any all can could would will its "
+    "our you your how what when where which who why yes also just still ever der die das und ist war wurde wurden sind "
+    "ein eine gab noch"
+)
+_LITTLE = frozenset(_SAYS_LITTLE.split())
+_BLAMES = re.compile(
+    r"\broot cause\b|\bthe (?:\w+ )?cause\b|\bculprit\b|\bto blame\b|\bat fault\b", re.IGNORECASE
+)
+_NAMELIKE = re.compile(
+    r"\b[a-z][a-z0-9]*(?:[-_][a-z0-9]+)*[-_](?:api|app|backend|cache|db|gateway|mailer|proxy|queue|server"
+    r"|service|store|svc|web|worker|\d+)\b|\b[a-z][a-z0-9]*_[a-z0-9_]+\b"
+)
+"""Matches words that look like service names, but not ordinary hyphenated words."""
+_NAMED = re.compile(r"\b(?:the )?([a-z][\w-]+) (?:micro)?service\b|\bservice ([a-z][\w-]+)\b")
+_COMMON = (
+    "a an the this that other another each every one which whose its their any no broken failed affected "
+    "failing faulty called calling same web is was has had and or level to for in on of"
+)
+_NO_NAMES = frozenset(_COMMON.split())
+
+
+def read(text: str, order: Order, briefing: Briefing) -> tuple[Draft | None, str]:
+    """Parse and validate an LLM's answer. Return it with the first error, or "" if it is valid."""
+    try:
+        draft = read_draft(text)
+        _ = draft.suspect
+    except (msgspec.DecodeError, ValueError):
+        return None, "it has not the form that was asked for"
+    return draft, next(objections(draft, order, briefing), "")
+
+
+def objections(draft: Draft, order: Order, briefing: Briefing) -> Iterator[str]:
+    """Yield every reason to reject ``draft``."""
+    if not 0 < len(draft.sentences) <= ROUTES[order.task].sentences:
+        yield f"it has {len(draft.sentences)} sentences"
+    if draft.cause.service and draft.cause.service not in order.services:
+        yield f"it suspects {draft.cause.service!r}, which is no service of the fleet"
+    quoted = ""
+    if order.task is Task.CHANGE:
+        quoted = _line(draft, order)
+        if not quoted:
+            yield "the line that it quotes is none that was changed there"
+    texts = {f"E{number}": it.text for number, it in enumerate(order.pieces, 1)}
+    texts |= {name: clean(it.text) for name, it in order.quoted.items()}
+    yield from _worth_little(draft, order)
+    for said in draft.sentences:
+        yield from _of_sentence(said, draft, order, briefing, texts, quoted)
+
+
+def _of_sentence(
+    said: Said,
+    draft: Draft,
+    order: Order,
+    briefing: Briefing,
+    texts: dict[str, str],
+    quoted: str,
+) -> Iterator[str]:
+    if not said.text.strip() or len(said.text) > MOST_CHARACTERS:
+        yield f"a sentence has {len(said.text)} characters"
+    if unknown := [name for name in said.evidence if name not in briefing.ids]:
+        yield f"there is no evidence {unknown[0][:20]!r}"
+        return
+    needs_evidence = order.task is not Task.LINE and not quoted
+    if (needs_evidence and not said.evidence) or len(said.evidence) > MOST_CITED:
+        yield "a sentence names no evidence, or too much"
+    cited = " \n".join([*(texts[name] for name in said.evidence), quoted])
+    if order.task is Task.LINE:
+        cited = f"{cited}\n{one_line(order.given)}"
+    if order.question and _YES_OR_NO.match(said.text):
+        yield from _without_proof(order, cited)
+    yield from _names(said.text, order, cited)
+    yield from _numbers(said.text, cited, order.services)
+    yield from _orders(said.text, order)
+    for deed, pattern in _DEED.items():
+        if pattern.search(said.text) and not pattern.search(_advice(said, order, texts)):
+            yield f"it speaks of something to {deed} that the evidence does not"
+    if order.task is not Task.LINE and _BLAMES.search(said.text):
+        yield from _blames(said.text, draft, order)
+
+
+def _advice(said: Said, order: Order, texts: dict[str, str]) -> str:
+    """Return the cited evidence that may justify mentioning a fix: built-in text and runbooks."""
+    quoted = order.quoted
+    return " \n".join(
+        texts[name] for name in said.evidence if name not in quoted or quoted[name].advises
+    )
+
+
+# --- individual checks ----------------------------------------------------------------------------
+
+
+def _line(draft: Draft, order: Order) -> str:
+    """Return the changed diff line that ``draft`` quotes, or "" if the quote does not match one."""
+    lines = change_lines(order)
+    if not 1 <= draft.line <= len(lines):
+        return ""
+    line = lines[draft.line - 1]
+    quote, there = (re.sub(r"\W+", "", it) for it in (draft.quote, line))
+    is_quoted = len(quote) >= LEAST_QUOTED and bool(there) and (quote in there or there in quote)
+    return line if is_changed(line) and is_quoted else ""
+
+
+def _worth_little(draft: Draft, order: Order) -> Iterator[str]:
+    """Yield an error if ``draft`` repeats itself or adds nothing to the built-in first line."""
+    seen: list[set[str]] = []
+    for said in draft.sentences:
+        words = [it.lower() for it in _TOLD.findall(said.text)]
+        runs = [tuple(words[at : at + REPEATED]) for at in range(len(words) - REPEATED + 1)]
+        if len(set(runs)) < len(runs) or any(_are_same(set(words), it) for it in seen):
+            yield "it repeats itself"
+        seen.append(set(words))
+    ours, told = _telling(order.ours), _telling(" ".join(it.text for it in draft.sentences))
+    if ours and (len(told) < min(len(ours), ENOUGH) or told <= ours):
+        yield "it says less than our own first line"
+
+
+def _are_same(one: set[str], other: set[str]) -> bool:
+    return len(one & other) >= SAME * len(one | other) > 0
+
+
+def _telling(text: str) -> set[str]:
+    """Return the stems of the content words in ``text``: "crashed" becomes "crash"."""
+    return {
+        it.lower()[:STEM] for it in _TOLD.findall(text) if len(it) > 2 and it.lower() not in _LITTLE
+    }
+
+
+def _without_proof(order: Order, cited: str) -> Iterator[str]:
+    """Reject a yes/no answer unless its evidence has at least half of the question's content words."""
+    asked = _telling(order.question)
+    if 2 * len(asked & _telling(cited)) < len(asked) or not asked:
+        yield "it answers yes or no, and its evidence does not say so"
+
+
+def _names(text: str, order: Order, cited: str) -> Iterator[str]:
+    known = set(order.services)
+    # Every service that a sentence mentions must appear in the evidence it cites.
+    strangers = [it for it in known if _has_word(text, it) and not _has_word(cited, it)]
+    if strangers:
+        yield f"it speaks of {min(strangers)}, of which its evidence says nothing"
+    names = {one or other for one, other in _NAMED.findall(text)} - _NO_NAMES
+    for name in (*_NAMELIKE.findall(text), *names):
+        if name not in known and name not in cited:
+            yield f"it speaks of {name[:40]!r}, which is no service of the fleet"
+
+
+def _has_word(text: str, name: str) -> bool:
+    return re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text, re.IGNORECASE) is not None
+
+
+def _numbers(text: str, cited: str, services: Iterable[str]) -> Iterator[str]:
+    for name in sorted(services, key=len, reverse=True):
+        text = re.sub(rf"\b{re.escape(name)}\b", "", text)
+    known = list(_measures(cited))
+    for value, unit in _measures(text):
+        if not any(value == it and (unit == other or not unit) for it, other in known):
+            yield f"{value:g}{unit and f' {unit}'} stands in nothing that it names"
+
+
+def _measures(text: str) -> Iterator[tuple[float, str]]:
+    """Yield each number in ``text`` with its unit, if that is a time unit or percent."""
+    for number, unit in _NUMBER.findall(text):
+        yield float(number.replace(",", "")), _UNITS.get(unit.lower(), "")
+
+
+def _orders(text: str, order: Order) -> Iterator[str]:
+    """Reject links and commands that this program did not generate, even if they are in a quote."""
+    allowed: Sequence[str] = [*order.commands, *(piece.text for piece in order.pieces)]
+    links = (it[0] for it in _LINK.finditer(text))
+    for what, found in (("link", links), ("command", commands_in(text))):
+        for it in found:
+            words = it.strip("` .,;:)")
+            if words in order.services:
+                continue
+            if not words or not any(words in piece for piece in allowed):
+                yield f"it has a {what} that was not in its briefing"
+
+
+def _blames(text: str, draft: Draft, order: Order) -> Iterator[str]:
+    """Reject a sentence that blames a different service than the answer's stated cause."""
+    cause = draft.cause.service or (order.cause.service if order.cause is not None else "")
+    named = [it for it in order.services if _has_word(text, it)]
+    if named and cause not in named:
+        yield f"a sentence blames {named[0]}, and the answer {cause or 'nobody'}"

@@ -1,0 +1,88 @@
+"""The interface that every notification channel implements, and its error type. No I/O."""
+
+from typing import Protocol
+
+import msgspec
+
+from engine.notify.delivery import Act
+from engine.notify.message import Message
+
+NEVER_S = 3_600.0
+"""Retry delay after an error that only a person can fix."""
+
+
+class Letter(msgspec.Struct, frozen=True):
+    """One delivery to a channel: an action and the message it applies to."""
+
+    act: Act
+    message: Message
+    id: str
+    """The delivery id, which stays the same on retries."""
+    repeats: bool = False
+    """Whether an earlier attempt may already have arrived."""
+    receipt: dict[str, str] = {}
+    """The channel's identifiers for the message that this delivery updates."""
+    due_ms: int = 0
+    """Time of the first attempt, or 0 for now."""
+
+    @property
+    def happened_ms(self) -> int:
+        """Time of the event being reported, regardless of delivery delays. 0 means now."""
+        known_ms = {Act.OPEN: self.message.since_ms, Act.CLOSE: self.message.ended_ms}
+        return known_ms.get(self.act, 0) or self.due_ms
+
+    @property
+    def event(self) -> str:
+        """The event type for webhooks and commands, such as ``incident.opened``."""
+        return _EVENTS[self.act]
+
+
+_EVENTS = {
+    Act.OPEN: "incident.opened",
+    Act.CHANGE: "incident.changed",
+    Act.ACKNOWLEDGE: "incident.acknowledged",
+    Act.CLOSE: "incident.closed",
+    Act.AGAIN: "incident.changed",
+    Act.REPLY: "incident.changed",
+}
+
+
+class NotTaken(Exception):
+    """A notification could not be delivered. The message has the reason but no URL or secret."""
+
+    def __init__(
+        self,
+        why: str,
+        remedy: str = "",
+        *,
+        may_have_arrived: bool = False,
+        only_this: bool = False,
+        again_s: float = 0.0,
+    ) -> None:
+        """Describe the failure and its fix.
+
+        Args:
+            why: A short reason.
+            remedy: What a person must do, or empty if a retry may succeed.
+            may_have_arrived: Whether the notification may have been delivered anyway.
+            only_this: Whether the failure affects only this notification rather than the whole channel.
+            again_s: Seconds to wait before a retry, if the service asked for that or an earlier
+                retry is pointless.
+        """
+        super().__init__(f"{why}; {remedy}" if remedy else why)
+        self.may_have_arrived = may_have_arrived
+        self.only_this = only_this
+        self.again_s = again_s
+
+
+class Way(Protocol):
+    """A notification channel, such as Slack or email. Notifications are sent to it sequentially."""
+
+    async def send(self, letter: Letter) -> dict[str, str]:
+        """Deliver ``letter`` and return the channel's identifiers for the message.
+
+        Raises:
+            NotTaken: The delivery failed or its outcome is unknown.
+            engine.core.codec.Malformed: A secret is missing. The message says where to put it.
+        """
+        ...

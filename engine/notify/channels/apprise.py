@@ -1,0 +1,74 @@
+"""Notification channel for Apprise, which supports about a hundred more services.
+
+Apprise reports only whether all services accepted a message.
+"""
+
+import asyncio
+import re
+from datetime import tzinfo
+from typing import Any
+
+from engine.core.codec import Malformed
+from engine.notify.channel import Letter, NotTaken
+from engine.notify.delivery import Act
+from engine.notify.engine_status import Fact
+from engine.notify.message import as_text, lines_of
+from engine.notify.secrets import Secrets
+
+_MARKUP = re.compile(r"@|<(?=[!#@/]|\w+[:\s])|:(?=//)|\](?=\()|\bwww(?=\.)")
+"""Matches the start of a mention, a link or a tag in the chats that Apprise posts to."""
+
+
+def _inert(fact: Fact) -> str:
+    """Return ``fact`` as text. In log text, a zero-width space breaks mentions and links."""
+    text = as_text(fact)
+    return _MARKUP.sub("\\g<0>\N{ZERO WIDTH SPACE}", text) if fact.is_log_text else text
+
+
+def load() -> Any:  # noqa: ANN401 -- a package that need not be there
+    """Import and return the optional ``apprise`` package.
+
+    Raises:
+        Malformed: The package is not installed.
+    """
+    try:
+        import apprise
+    except ImportError:
+        raise Malformed("apprise is not installed; run: pip install apprise") from None
+    return apprise
+
+
+class Apprise:
+    """Channel that notifies the services listed in the secret ``apprise-urls``."""
+
+    def __init__(self, secrets: Secrets, zone: tzinfo | None = None) -> None:
+        self._secrets = secrets
+        self._zone = zone
+
+    async def send(self, letter: Letter) -> dict[str, str]:
+        """Send ``letter`` to all configured Apprise services.
+
+        Raises:
+            NotTaken: At least one service did not accept it. The others may have.
+            Malformed: The package or the secret is missing.
+        """
+        package = load()
+        teller = package.Apprise()
+        urls = self._secrets.need("apprise-urls").splitlines()
+        if not all(teller.add(url.strip()) for url in urls if url.strip()):
+            raise Malformed("apprise-urls: one of the lines is no address of Apprise")
+        message = letter.message
+        kinds = package.NotifyType
+        kind = kinds.SUCCESS if letter.act is Act.CLOSE else kinds.FAILURE
+        text = "\n".join(map(_inert, lines_of(message, self._zone)))
+        taken = await asyncio.to_thread(
+            teller.notify,
+            body=text or message.headline(),
+            title=message.headline(),
+            notify_type=kind,
+            # Without a format, Apprise passes the text unescaped to services that read HTML.
+            body_format=package.NotifyFormat.TEXT,
+        )
+        if not taken:
+            raise NotTaken("not every service took it", may_have_arrived=True)
+        return {}

@@ -1,0 +1,71 @@
+"""Notification channel that runs a user's command, without a shell, with JSON on stdin."""
+
+import asyncio
+import os
+import signal
+from collections.abc import Sequence
+
+from engine.core.clock import Clock
+from engine.core.process.parent_watch import dying_with
+from engine.notify.channel import Letter, NotTaken
+from engine.notify.json_payload import body_of
+from engine.notify.secrets import without_secrets
+
+WITHIN_S = 30.0
+
+
+async def run_with(argv: Sequence[str], message: bytes, within_s: float) -> str:
+    """Run ``argv`` with ``message`` on stdin. Return an error text, or "" on success.
+
+    Raises:
+        OSError: The program cannot be started.
+        TimeoutError: It ran longer than ``within_s`` and was killed together with its children.
+    """
+    process = await asyncio.create_subprocess_exec(
+        *argv,
+        stdin=asyncio.subprocess.PIPE,
+        stdout=asyncio.subprocess.DEVNULL,
+        stderr=asyncio.subprocess.DEVNULL,
+        env=without_secrets(),
+        preexec_fn=dying_with(os.getpid()),
+        start_new_session=True,
+    )
+    try:
+        async with asyncio.timeout(within_s):
+            await process.communicate(message + b"\n")
+    finally:
+        if process.returncode is None:
+            # The command has its own process group, so this also kills its children.
+            os.killpg(process.pid, signal.SIGKILL)
+            await process.wait()
+    return f"{argv[0]} ended with {process.returncode}" if process.returncode else ""
+
+
+async def hand_to(argv: Sequence[str], within_s: float, body: bytes) -> None:
+    """Deliver ``body`` by running ``argv`` with it on stdin.
+
+    Raises:
+        NotTaken: The command failed. It may have acted on the notification before failing.
+    """
+    try:
+        why = await run_with(argv, body, within_s)
+    except TimeoutError:
+        why = f"{argv[0]} took over {within_s:g} s"
+    except OSError as error:
+        raise NotTaken(f"{argv[0]}: {error.strerror}") from None
+    if why:
+        raise NotTaken(why, may_have_arrived=True)
+
+
+class OwnCommand:
+    """Channel that runs a command for each notification."""
+
+    def __init__(self, argv: Sequence[str], clock: Clock) -> None:
+        """Use ``argv`` as the command to run."""
+        self._argv = argv
+        self._clock = clock
+
+    async def send(self, letter: Letter) -> dict[str, str]:
+        """Run the command with ``letter`` as JSON on stdin. Raise ``NotTaken`` if it fails."""
+        await hand_to(self._argv, WITHIN_S, body_of(letter, self._clock.unix_ms()))
+        return {}

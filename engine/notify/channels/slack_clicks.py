@@ -1,0 +1,136 @@
+"""Receipt of Slack button clicks and questions over Socket Mode, so that no open port is needed."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Any
+
+import aiohttp
+import structlog
+
+from engine.core.codec import Malformed
+from engine.core.io import bounded_json
+from engine.core.types import MAX_TEXT
+from engine.notify.channel import NotTaken
+from engine.notify.channels.chat import ACKNOWLEDGE, NOTE
+from engine.notify.channels.response_listener import LASTS_S, Ear
+from engine.notify.channels.slack import Slack
+from engine.notify.http import proxy_of
+from engine.notify.message import plain
+from engine.notify.responses import Answer
+
+RENEWED = frozenset({"warning", "refresh_requested"})
+"""Disconnect reasons after which the socket should be reopened immediately."""
+REFUSED = {
+    "too_many_websockets": "ten connections of this app are open already; give this fleet an app of its own",
+    "link_disabled": "switch Socket Mode on in the settings of your app",
+}
+SILENT_S = 90.0
+"""A socket that is silent for this long is dead, since Slack pings every few seconds."""
+MAX_MESSAGE_BYTES, MAX_VALUES = 1 << 20, 20_000
+"""Size limits for one Slack event. A click event includes the whole message that was clicked."""
+
+log = structlog.get_logger()
+
+Take = Callable[[Answer], None]
+
+
+class SlackClicks(Ear):
+    """Listener for button clicks and notes on the notifier's Slack messages."""
+
+    name = "Slack"
+
+    def __init__(
+        self,
+        slack: Slack,
+        session: aiohttp.ClientSession,
+        take: Take,
+        ask: Callable[[dict[str, Any]], None] = lambda _: None,
+    ) -> None:
+        """Pass each response to ``take``, and other Slack events, such as mentions, to ``ask``."""
+        super().__init__()
+        self._slack = slack
+        self._session = session
+        self._take = take
+        self._ask = ask
+
+    async def listen(self) -> None:
+        """Connect and handle events until Slack asks for a reconnect, which it does every few hours."""
+        opened = await self._slack.call("apps.connections.open", {}, by="slack-app-token")
+        now = asyncio.get_running_loop().time
+        began = now()
+        ended = await self._attend(str(opened.get("url", "")))
+        if ended not in RENEWED and (ended or now() - began < LASTS_S):
+            why = f"Slack ends the connection ({ended or 'without a reason'})"
+            raise NotTaken(why, REFUSED.get(ended, ""))
+
+    async def _attend(self, url: str) -> str:
+        """Handle events until the socket closes.
+
+        Return Slack's disconnect reason, or "" if none.
+        """
+        async with self._session.ws_connect(
+            url,
+            heartbeat=10.0,
+            max_msg_size=MAX_MESSAGE_BYTES,
+            proxy=proxy_of(url),
+            # Close quickly, because clicks are not received until the old socket is closed.
+            timeout=aiohttp.ClientWSTimeout(ws_close=1.0),  # pyright: ignore[reportCallIssue]
+        ) as socket:
+            while True:
+                envelope = await socket.receive(SILENT_S)
+                if envelope.type is not aiohttp.WSMsgType.TEXT:
+                    return ""
+                said = bounded_json.read(envelope.data, dict[str, Any], MAX_VALUES)
+                if said.get("type") == "disconnect":
+                    return plain(str(said.get("reason", "")), 40)
+                self.why = ""
+                if id_ := said.get("envelope_id"):
+                    # Acknowledge within three seconds, or Slack resends the event and shows the
+                    # user an error.
+                    await socket.send_json({"envelope_id": id_})
+                    payload = said.get("payload") or {}
+                    if said.get("type") == "events_api":
+                        self._ask(payload)
+                    else:
+                        await self._heard(str(id_), payload)
+
+    async def _heard(self, id_: str, payload: dict[str, Any]) -> None:
+        try:
+            user = payload["user"]
+            person = str(user.get("username") or user.get("name") or user["id"])
+            if payload["type"] == "view_submission":
+                view = payload["view"]
+                text = str(view["state"]["values"][NOTE][NOTE]["value"] or "")
+                if text:
+                    self._take(Answer(id_, str(view["private_metadata"]), person, "slack", text))
+                return
+            action = payload["actions"][0]
+            if action["action_id"] == ACKNOWLEDGE:
+                self._take(Answer(id_, str(action["value"]), person, "slack"))
+            elif action["action_id"] == NOTE:
+                view = _form(str(action["value"]))
+                await self._slack.call(
+                    "views.open", {"trigger_id": payload["trigger_id"], "view": view}
+                )
+        except (LookupError, TypeError, AttributeError):
+            log.info("click_not_understood")
+        except (NotTaken, Malformed) as error:
+            log.warning("no_form_for_a_note", why=str(error))
+
+
+def _form(message: str) -> dict[str, object]:
+    """Return the modal form for writing a note."""
+    field = {
+        "type": "plain_text_input",
+        "action_id": NOTE,
+        "multiline": True,
+        "max_length": MAX_TEXT,
+    }
+    label = {"type": "plain_text", "text": "For the record; it changes no decision"}
+    return {
+        "type": "modal",
+        "private_metadata": message,
+        "title": {"type": "plain_text", "text": "Note"},
+        "submit": {"type": "plain_text", "text": "Write"},
+        "blocks": [{"type": "input", "block_id": NOTE, "element": field, "label": label}],
+    }

@@ -1,0 +1,203 @@
+"""Rules for what a channel must send next to bring a notification up to date. No I/O."""
+
+from enum import Enum, StrEnum, auto
+
+import msgspec
+
+from engine.notify.engine_status import Stage
+from engine.notify.grouping import CALM_MS
+from engine.notify.message import Message
+
+GROWS_EVERY_MS = 60_000
+"""Minimum time between two notifications about new incidents during an alert storm."""
+
+
+class Habit(Enum):
+    """How a channel presents a notification and its updates."""
+
+    IN_PLACE = auto()
+    """A single message that is edited in place."""
+    ALERT = auto()
+    """An alert that is triggered, acknowledged and resolved under one key."""
+    POST = auto()
+    """A new message, such as an email, for each update. Only important updates are sent."""
+    ONCE = auto()
+    """One message per alarm, with no updates and no resolution."""
+
+
+class Act(StrEnum):
+    """The type of a delivery, such as opening, updating or closing a notification."""
+
+    OPEN = "open"
+    CHANGE = "change"
+    ACKNOWLEDGE = "acknowledge"
+    CLOSE = "close"
+    AGAIN = "again"
+    """Trigger an acknowledged alert again, because a mere update would not page anyone."""
+    REPLY = "reply"
+    """Post a thread reply, because editing a message in place does not alert anyone."""
+
+
+class Told(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The state of a notification as it was last delivered to a channel."""
+
+    stage: Stage
+    digest: str = ""
+    size: int = 0
+    """Number of open incidents in the delivered message."""
+    acknowledged: str = ""
+    at_ms: int = 0
+    number: int = 0
+    """Sequence number of the last delivery for this notification."""
+    round: int = 0
+    """The paging round at the time of the delivery."""
+    receipt: dict[str, str] = {}
+    """The channel's identifiers for the message."""
+    asked: int = 0
+    """The message's number of approval requests at the time of the delivery."""
+    revision: int = 0
+    """The revision of the message that was sent."""
+
+    @property
+    def stands(self) -> bool:
+        """Whether the channel still shows the notification as open."""
+        return self.stage is not Stage.OVER
+
+
+class Listener(msgspec.Struct, frozen=True):
+    """The options that determine which deliveries a channel gets for one notification."""
+
+    habit: Habit
+    hears_all: bool = False
+    """Whether the channel also receives incidents that the swarm fixes without people."""
+    is_called: bool = True
+    """Whether it is this channel's turn to page.
+
+    Resolutions of delivered notifications are sent regardless.
+    """
+    round: int = 0
+    """The current paging round. Each new round notifies the channel again."""
+    is_quiet: bool = False
+    """Whether quiet hours are in effect, which postpones notifications about resolved incidents."""
+
+
+def next_act(
+    message: Message, told: Told | None, listener: Listener, now_ms: int, *, unsure: bool = False
+) -> Act | None:
+    """Return the delivery action that is due for ``message``, or None.
+
+    ``unsure`` means that it is unknown whether an earlier delivery arrived.
+    """
+    if listener.habit is Habit.ONCE:
+        return Act.OPEN if told is None else None
+    if listener.habit is Habit.IN_PLACE:
+        return _in_place(message, told, listener, now_ms, unsure=unsure)
+    return _aloud(message, told, listener, now_ms, unsure=unsure)
+
+
+def _aloud(
+    message: Message, told: Told | None, listener: Listener, now_ms: int, *, unsure: bool
+) -> Act | None:
+    stands = told is not None and told.stands
+    if not message.is_over and not stands:
+        if unsure and message.acknowledged and listener.habit is Habit.ALERT:
+            return Act.ACKNOWLEDGE  # If the alert did arrive, it would keep paging people.
+        wanted = listener.hears_all or (listener.is_called and message.is_open_page)
+        return Act.OPEN if wanted else None
+    if message.is_over and not stands and not unsure:
+        return None
+    if message.is_over:
+        makes_noise = listener.habit is Habit.POST
+        if not message.settled or (makes_noise and listener.is_quiet):
+            return None
+        return Act.CLOSE
+    assert told is not None, "nothing stands where nothing was told"
+    if listener.habit is Habit.ALERT:
+        if message.acknowledged and not told.acknowledged:
+            return Act.ACKNOWLEDGE
+        return _alert_update(message, told, listener, now_ms)
+    return Act.CHANGE if _is_worth_more(message, told, listener, now_ms) else None
+
+
+def _alert_update(message: Message, told: Told, listener: Listener, now_ms: int) -> Act | None:
+    is_revised = _is_revised(message, told, now_ms)
+    if not message.is_open_page:
+        return Act.CHANGE if is_revised and message.stage.is_urgent else None
+    if listener.is_called and listener.round > told.round:
+        return Act.AGAIN
+    if is_revised and listener.is_called:
+        # An update of an open alert pages nobody and keeps the old title. That is enough only
+        # for a storm whose alert is still paging.
+        return Act.CHANGE if message.is_storm and not told.acknowledged else Act.AGAIN
+    return Act.CHANGE if _is_news(message, told) else None
+
+
+def _in_place(
+    message: Message, told: Told | None, listener: Listener, now_ms: int, *, unsure: bool
+) -> Act | None:
+    if told is not None:
+        return Act.CHANGE if told.digest != message.digest else None
+    if (
+        not unsure
+        and message.is_over
+        and (listener.is_quiet or now_ms - message.ended_ms >= CALM_MS)
+    ):
+        return None
+    return Act.OPEN
+
+
+def _is_worth_more(message: Message, told: Told, listener: Listener, now_ms: int) -> bool:
+    if listener.hears_all and message.acknowledged != told.acknowledged:
+        return True
+    if _is_revised(message, told, now_ms) and (listener.hears_all or message.stage.is_urgent):
+        return True
+    if message.acknowledged:
+        return False
+    return _is_news(message, told) or (listener.is_called and listener.round > told.round)
+
+
+def _is_news(message: Message, told: Told) -> bool:
+    """Check whether the message has become more urgent or has a new approval request."""
+    return message.stage.rank > told.stage.rank or (
+        message.stage.is_urgent and message.asked > told.asked
+    )
+
+
+def _is_revised(message: Message, told: Told, now_ms: int) -> bool:
+    """Check whether a notification about a new incident or a new cause is due."""
+    is_too_soon = message.is_storm and 0 <= now_ms - told.at_ms < GROWS_EVERY_MS
+    return message.revision > told.revision and not is_too_soon
+
+
+def reply_due(
+    message: Message, root: Told | None, told: Told | None, listener: Listener, now_ms: int = 0
+) -> bool:
+    """Check whether the thread needs a reply: for a page, a new incident or cause, or the end."""
+    if root is None:
+        return False
+    if message.is_over:
+        return told is not None and told.stands and message.settled
+    if told is not None and _is_revised(message, told, now_ms):
+        return True
+    if not message.is_open_page:
+        # Replies are sent before edits, so the root still has the revision that people saw.
+        return told is None and message.revision > root.revision
+    return told is None or _is_news(message, told) or listener.round > told.round
+
+
+def told_by(
+    message: Message, listener: Listener, number: int, now_ms: int, receipt: dict[str, str]
+) -> Told:
+    """Return the channel's state after ``message`` has been delivered."""
+    return Told(
+        message.stage,
+        message.digest,
+        len(message.keys),
+        message.acknowledged,
+        now_ms,
+        number,
+        listener.round,
+        receipt,
+        message.asked,
+        message.revision,
+    )

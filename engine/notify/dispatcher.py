@@ -1,0 +1,190 @@
+"""Routing of notifications to channels, from the engine's status and people's responses. No I/O."""
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from engine.core.codec import Malformed
+from engine.core.signing import Signer
+from engine.core.types import Told
+from engine.notify.command_names import with_program_name
+from engine.notify.delivery import Habit, Listener
+from engine.notify.engine_status import Alarm, Situation
+from engine.notify.escalation import Calls
+from engine.notify.grouping import Board
+from engine.notify.message import Message, message_of
+from engine.notify.novelty import AlarmCauses
+from engine.notify.ongoing import with_ongoing
+from engine.notify.responses import Answer, Speech
+from engine.notify.self_monitoring import OwnAlarms
+from engine.notify.settings import Tell
+
+MOST_REMEMBERED = 500
+"""Maximum number of notifications whose incident key is remembered."""
+
+
+class Member(NamedTuple):
+    """The routing properties of one notification channel."""
+
+    name: str
+    habit: Habit
+    hears_all: bool
+    steps: tuple[int, ...] = ()
+    """The paging steps that use this channel. A channel without steps receives every page."""
+    person: str = ""
+    """The channel's only recipient, whose messages get a personal response link.
+
+    Empty if there may be several.
+    """
+    to: str = ""
+    """The recipients of the channel, as written in the settings."""
+
+
+class Memory(msgspec.Struct, omit_defaults=True):
+    """The dispatcher's state, which persists across notifier restarts."""
+
+    board: Board = msgspec.field(default_factory=Board)
+    calls: Calls = msgspec.field(default_factory=Calls)
+    speech: Speech = msgspec.field(default_factory=Speech)
+    about: dict[str, str] = {}
+    """The newest incident key of each notification, kept because people also ask about resolved incidents."""
+    alarm_causes: AlarmCauses = msgspec.field(default_factory=AlarmCauses)
+
+
+class Dispatcher:
+    """Logic that decides which notifications each channel should show. It sends nothing itself."""
+
+    def __init__(self, tell: Tell, members: Sequence[Member], state: bytes = b"") -> None:
+        """Resume from ``state``, as saved by a previous dispatcher.
+
+        Raises:
+            Malformed: The state is invalid, for example because another release wrote it.
+        """
+        self._tell = tell
+        self._members = members
+        try:
+            self._memory = msgspec.json.decode(state, type=Memory) if state else Memory()
+        except msgspec.DecodeError as error:
+            raise Malformed(str(error)) from None
+        self._own = OwnAlarms(self._memory.board.own)
+        self._messages: Mapping[str, Message] = {}
+
+    @property
+    def state(self) -> bytes:
+        """The serialized state, from which a later dispatcher can resume."""
+        return msgspec.json.encode(self._memory)
+
+    @property
+    def alarms(self) -> tuple[Alarm, ...]:
+        """The active alarms about the swarm's own health."""
+        return self._memory.board.own
+
+    @property
+    def passed_over(self) -> set[int]:
+        """The paging steps that were skipped because their channel failed to deliver the page."""
+        # The saved state may be from settings with more paging steps.
+        return self._memory.calls.passed_over & set(range(len(self._tell.steps)))
+
+    def step(
+        self,
+        situation: Situation,
+        silent_ms: int,
+        now_ms: int,
+        monotonic_ms: int,
+        standing: Collection[str],
+        has: Callable[[str, Message], bool],
+    ) -> dict[str, list[tuple[Message, Listener]]]:
+        """Return the current notifications for each channel, with their delivery options.
+
+        Args:
+            situation: The engine's latest status.
+            silent_ms: The age of that status.
+            now_ms: The current time in Unix milliseconds.
+            monotonic_ms: The current time on a monotonic clock.
+            standing: The names of the notifications that some channel still shows as open.
+            has: Function that checks whether a channel has delivered a page.
+        """
+        own = self._own.step(situation, silent_ms, monotonic_ms)
+        grouped = self._memory.board.step(situation, own, now_ms, standing)
+        messages = [with_ongoing(with_program_name(it), situation) for it in grouped]
+        self._messages = {message.name: message for message in messages}
+        self._remember(messages, own)
+        calls, steps = self._memory.calls, self._tell.steps
+        calls.forget(self._messages)
+        on_duty = self._tell.on_duty(now_ms)
+        by_step = {step: member.name for member in self._members for step in member.steps}
+        for message in messages:
+
+            def has_it(step: int, its: Message = message) -> bool:
+                return step in by_step and has(by_step[step], its)
+
+            calls.step(message, steps, has_it, now_ms, on_duty)
+        quiet = self._tell.is_quiet(now_ms)
+        of_incidents = self._memory.alarm_causes.renamed(situation.alarms, situation.troubles)
+        alarms = [
+            (
+                with_program_name(message_of(it, situation.fleet, situation.cluster)),
+                Listener(Habit.ONCE),
+            )
+            for it in (*of_incidents, *own)
+        ]
+        return {
+            member.name: alarms
+            if member.habit is Habit.ONCE
+            else [(it, self._listener(member, it, quiet=quiet)) for it in messages]
+            for member in self._members
+        }
+
+    def _remember(self, messages: Sequence[Message], own: Collection[Alarm]) -> None:
+        about, alarms = self._memory.about, {it.id for it in own}
+        for message in messages:
+            if keys := [key for key in message.keys if key not in alarms]:
+                about[message.name] = keys[-1]
+        for name in list(about)[:-MOST_REMEMBERED]:
+            del about[name]
+
+    def incident_of(self, message: str) -> str:
+        """Return the key of the incident that the notification ``message`` reports, or ""."""
+        return self._memory.about.get(message, "")
+
+    def _listener(self, member: Member, message: Message, *, quiet: bool) -> Listener:
+        calls = self._memory.calls
+        called = not member.steps or any(calls.is_called(message, it) for it in member.steps)
+        rounds = calls.round(message, is_listed=bool(member.steps))
+        return Listener(member.habit, member.hears_all, called, rounds, quiet)
+
+    # --- responses from people --------------------------------------------------------------------
+
+    @property
+    def messages(self) -> Collection[Message]:
+        """The current notifications."""
+        return self._messages.values()
+
+    def take(self, answer: Answer, now_ms: int) -> bool:
+        """Record a person's response. Return False if it is a duplicate or nothing is open."""
+        message = self._messages.get(answer.message)
+        if message is None or not message.keys or not self._memory.speech.is_new(answer):
+            return False
+        until_ms = now_ms + 1_000 * self._tell.acknowledged_s
+        keys: Sequence[str] = message.keys
+        if not answer.text:
+            keys = self._memory.board.acknowledge(keys, answer.person, until_ms)
+        own = {alarm.id for alarm in self.alarms}
+        self._memory.speech.add(answer, [key for key in keys if key not in own], until_ms)
+        return True
+
+    def called(self, way: str, message: Message, situation: Situation, now_ms: int) -> None:
+        """Queue a record of a sent page for the ledger, if the ledger accepts such records."""
+        if situation.speaker and situation.format >= Told.SINCE:
+            own = {alarm.id for alarm in self.alarms}
+            keys = [key for key in message.keys if key not in own]
+            self._memory.speech.call(way, keys, now_ms)
+
+    def say(self, situation: Situation, signer: Signer, now_ms: int) -> tuple[bytes, ...]:
+        """Return signed submissions for the responses that are not yet in the ledger."""
+        return self._memory.speech.say(situation, signer, now_ms)
+
+
+Desk = Dispatcher
+"""Its former name."""

@@ -1,0 +1,72 @@
+"""The Unix socket on which the engine sends its status to the notifier, as JSON lines."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager
+from pathlib import Path
+
+import msgspec
+import structlog
+
+from engine.core.process.socket_file import call_socket, serve_socket
+from engine.notify.engine_status import Situation, Word
+
+MAX_LINE_BYTES = 4 << 20
+
+log = structlog.get_logger()
+
+Hear = Callable[[Situation], Word]
+
+
+def serve_engine(path: Path, hear: Hear) -> AbstractAsyncContextManager[None]:
+    """Serve the socket ``path``, replying to each engine status with the result of ``hear``."""
+
+    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        try:
+            while line := await reader.readline():
+                word = hear(msgspec.json.decode(line, type=Situation))
+                writer.write(msgspec.json.encode(word) + b"\n")
+                await writer.drain()
+        except (OSError, ValueError) as error:
+            log.warning("engine_not_understood", why=type(error).__name__)
+
+    return serve_socket(path, attend, MAX_LINE_BYTES)
+
+
+class Caller:
+    """The engine's client for the notifier's socket."""
+
+    def __init__(self, path: Path) -> None:
+        """Use the socket ``path``. The connection is opened on first use."""
+        self._path = path
+        self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+
+    async def tell(self, situation: Situation) -> Word:
+        """Send ``situation`` to the notifier and return its reply.
+
+        Raises:
+            OSError: The notifier is not running or does not reply.
+        """
+        try:
+            if self._streams is None:
+                self._streams = await call_socket(self._path, MAX_LINE_BYTES)
+            reader, writer = self._streams
+            writer.write(msgspec.json.encode(situation) + b"\n")
+            await writer.drain()
+            return msgspec.json.decode(await reader.readuntil(b"\n"), type=Word)
+        except (OSError, EOFError, ValueError, asyncio.LimitOverrunError) as error:
+            self.close()
+            raise ConnectionError(f"the teller does not answer ({type(error).__name__})") from None
+        except BaseException:
+            self.close()
+            raise
+
+    def close(self) -> None:
+        """Close the connection."""
+        if self._streams is not None:
+            self._streams[1].close()
+            self._streams = None
+
+
+open_door = serve_engine
+"""Its former name."""

@@ -1,0 +1,223 @@
+"""Types for the status that the engine periodically sends to the notifier, and for its reply.
+
+The notifier has no access to the ledger or telemetry. Everything in the status was observed by f+1
+agents or by the engine itself.
+"""
+
+from enum import StrEnum
+from typing import Literal
+
+import msgspec
+
+from engine.core.types import FaultKind, ServiceName
+
+
+class Stage(StrEnum):
+    """How urgently an incident needs a person, from least to most."""
+
+    OVER = "over"
+    MENDING = "mending"
+    """The swarm is fixing the incident."""
+    ASKS = "asks"
+    """The swarm is waiting for approval of a plan."""
+    PEOPLE = "people"
+    """The incident is escalated; only people can fix it."""
+
+    @property
+    def is_urgent(self) -> bool:
+        """Whether someone must be paged at this stage."""
+        return self in (Stage.ASKS, Stage.PEOPLE)
+
+    @property
+    def rank(self) -> int:
+        """The stage's position in the order of urgency. Higher is more urgent."""
+        return list(Stage).index(self)
+
+
+class Alarm(msgspec.Struct, frozen=True):
+    """An alarm as sent to people in JSON.
+
+    Its only raw telemetry is at most one redacted log line.
+    """
+
+    id: str
+    """The alarm's permanent id, which receivers can use to detect duplicates."""
+    kind: Literal["handed-over", "asks", "dead-man", "violated", "disk", "ledger"]
+    why: str
+    incident: str = ""
+    attempts: int = 0
+    service: ServiceName = ServiceName("")
+    """The top suspect of the last diagnosis, or empty if there is none."""
+    fault: FaultKind | None = None
+    probability_permille: int = 0
+    remedy: str = ""
+    """The manual fix, if the service's log indicates a known cause."""
+    line: str = ""
+    """The template of the log line that shows the cause.
+
+    The engine replaces it with a redacted example for the notifier.
+    """
+
+    @property
+    def in_words(self) -> str:
+        """The alarm as one line of text for display."""
+        remedy = f"; {self.remedy}" if self.remedy else ""
+        line = f" (“{self.line}”)" if self.line else ""
+        return f"{self.service or self.incident}: {self.why}{remedy}{line}"
+
+
+LOG_LINE, OLD_LOG_LINE, TRACE = "Its log says", "Its log said earlier", "Stack trace"
+"""Labels of the facts that quote a log."""
+
+
+class Fact(msgspec.Struct, frozen=True, array_like=True):
+    """One labeled line of a notification."""
+
+    label: str
+    words: str
+
+    @property
+    def is_log_text(self) -> bool:
+        """Whether ``words`` is quoted from a log, so it may have several lines and any characters."""
+        return self.label in (LOG_LINE, OLD_LOG_LINE, TRACE)
+
+
+class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A failure that the engine sees while an incident is open, whatever the diagnosis is."""
+
+    text: str
+    """Identifies the failure and names it: ``nginx probe: TLS certificate expired``."""
+    service: str = ""
+    is_confirmed: bool = False
+    """False while the failure may be chance or the effect of a repair."""
+    is_initial: bool = False
+    """Whether the failure was there when the incident opened."""
+    is_explained: bool = False
+    """Whether the failure is left to another incident."""
+
+
+class Trouble(msgspec.Struct, frozen=True, omit_defaults=True):
+    """An open incident or an active alarm about the swarm itself."""
+
+    key: str
+    """The incident's key, or the alarm's id."""
+    subject: str
+    """The grouping key. Repeated problems with the same subject share one notification."""
+    title: str
+    stage: Stage
+    facts: tuple[Fact, ...] = ()
+    since_ms: int = 0
+    """Start time in Unix milliseconds, or 0 if the engine no longer knows it."""
+    acknowledged: str = ""
+    """The person who acknowledged the incident, according to the ledger."""
+    is_planned: bool = False
+    """Whether a maintenance window covers the incident, in which case nobody is paged."""
+    is_own: bool = False
+    """Whether the problem concerns the swarm itself.
+
+    Such a problem always gets its own notification.
+    """
+    do: str = ""
+    """The recipient's next step.
+
+    Empty if the swarm is handling the incident or no step is known.
+    """
+    fault: str = ""
+    """A name for the fault that stays the same on each occurrence, unlike the title, which includes the user impact."""
+    acknowledged_until_ms: int = 0
+    """Expiry time of the acknowledgement in the ledger.
+
+    It also distinguishes successive acknowledgements.
+    """
+    well_since_ms: int = 0
+    """Time since which user requests succeed again, or 0 if they still fail or are not measured."""
+    waits_until_ms: int = 0
+    """The deadline for approving the plan, or 0 if no plan is waiting."""
+    approved: int = 0
+    """Number of the incident's plans that a person has approved."""
+    is_undiagnosed: bool = False
+    """Whether ``fault`` is only a placeholder because no cause is suspected yet."""
+    template: str = ""
+    """Template of the log line that supports the diagnosis. Empty if there is none."""
+    failures: tuple[Failure, ...] = ()
+
+
+class Ended(msgspec.Struct, frozen=True, array_like=True):
+    """A description of how an incident was resolved."""
+
+    key: str
+    how: str
+    title: str = ""
+    """The incident's title in the past tense."""
+    do: str = ""
+    """The manual follow-up that remains."""
+    ended_ms: int = 0
+    """End time in Unix milliseconds, or 0 if the engine no longer knows it."""
+
+
+class Users(msgspec.Struct, frozen=True, array_like=True):
+    """The current failure rate of user requests for the SLO's subject."""
+
+    subject: str
+    failing: int
+    """The share of user requests that fail, in per mille."""
+
+
+class Away(msgspec.Struct, frozen=True):
+    """A node that has stopped reporting, and the services that are unmonitored as a result."""
+
+    place: str
+    since_ms: int
+    services: tuple[str, ...]
+
+
+class Situation(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The engine's complete status at one point in time, as sent to the notifier."""
+
+    at_ms: int
+    fleet: str
+    cluster: str
+    """The cluster id in hexadecimal."""
+    epoch: int
+    ready: bool = True
+    """Whether a quorum of agents is healthy."""
+    blind: bool = False
+    """Whether telemetry is stale."""
+    disk: str = ""
+    """A description of the disk space problem in the data directory, or empty if there is none."""
+    make_room: str = ""
+    """The suggested fix for the disk space problem."""
+    troubles: tuple[Trouble, ...] = ()
+    ended: tuple[Ended, ...] = ()
+    """The most recently resolved incidents."""
+    alarms: tuple[Alarm, ...] = ()
+    """The incidents that need people, in the alarm format for ``[handover]``."""
+    speaker: str = ""
+    """The public key, in hexadecimal, with which the notifier may submit responses.
+
+    Empty until operators authorize it.
+    """
+    ordered: tuple[int, ...] = ()
+    """The counters of the notifier's recent submissions that are in the ledger."""
+    format: int = 0
+    """The ledger's format version.
+
+    The notifier submits only operations that this format supports.
+    """
+    users: Users | None = None
+    """The current user impact, or None if it is not measured."""
+    away: tuple[Away, ...] = ()
+    ledger: str = ""
+    """Why the engine cannot write or follow the ledger. Empty if it can."""
+    ledger_remedy: str = ""
+    entries_missing: bool = False
+    """Whether the engine's ledger may lack entries. Disk and ledger alarms do not end while it does."""
+
+
+class Word(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The notifier's reply to an engine status."""
+
+    notices: tuple[str, ...] = ()
+    """Warnings that every screen must show, such as failed deliveries and skipped paging steps."""
+    submissions: tuple[bytes, ...] = ()
+    """People's responses, signed by the notifier, for the engine to submit to the ledger."""

@@ -1,0 +1,149 @@
+"""Paging escalation: pages each step in order until someone acknowledges. No I/O."""
+
+from collections.abc import Callable, Collection, Sequence
+
+import msgspec
+
+from engine.notify.message import Message
+from engine.notify.settings import Step
+
+STUCK_MS = 30_000
+"""If a channel has not delivered a page within this time, the next step is paged."""
+MOST_ROUNDS = 6
+"""Number of unacknowledged paging rounds at the normal pace, after which paging slows down."""
+SLOWLY_MS = 3_600_000
+"""Time between paging rounds after ``MOST_ROUNDS``, for as long as the incident is open."""
+
+
+class Call(msgspec.Struct, omit_defaults=True):
+    """The progress of the paging escalation for one notification."""
+
+    since_ms: int
+    """Start time of the current step."""
+    step: int = 0
+    """Index of the step that was paged last."""
+    passed: list[int] = []
+    """Steps skipped because their channel failed.
+
+    They are not paged, but still get updates to earlier notifications.
+    """
+    round: int = 0
+    answered: bool = False
+    """Whether someone has acknowledged the page."""
+    off: list[int] = []
+    """Steps that were off duty when their turn came."""
+    vain: int = 0
+    """Number of paging rounds since the last acknowledgement."""
+    lapses: int = 0
+    """How often paging had to restart after an acknowledgement."""
+
+    def turn(self, step: int, on_duty: Collection[int], now_ms: int) -> bool:
+        """Advance to the first on-duty step at or after ``step``. Return False if there is none."""
+        due = min((it for it in on_duty if it >= step), default=None)
+        if due is None:
+            return False
+        self.off = [*(it for it in self.off if it < step), *range(step, due)]
+        self.step, self.since_ms = due, now_ms
+        return True
+
+
+class Calls(msgspec.Struct, omit_defaults=True):
+    """All paging escalations in progress. They persist across notifier restarts."""
+
+    by_message: dict[str, Call] = {}
+
+    def forget(self, names: Collection[str]) -> None:
+        """Drop the escalations of all notifications except those in ``names``."""
+        self.by_message = {name: it for name, it in self.by_message.items() if name in names}
+
+    def step(
+        self,
+        message: Message,
+        steps: Sequence[Step],
+        has: Callable[[int], bool],
+        now_ms: int,
+        on_duty: Collection[int] | None = None,
+    ) -> None:
+        """Advance the escalation of ``message`` to the next step if that is due.
+
+        Args:
+            message: The notification to page for.
+            steps: The paging steps, in order.
+            has: Function that checks whether a step's channel has delivered the message.
+            now_ms: The current time in Unix milliseconds.
+            on_duty: The indexes of the steps that may be paged now. Defaults to all.
+        """
+        on_duty = range(len(steps)) if on_duty is None else on_duty
+        if message.is_over:
+            self.by_message.pop(message.name, None)
+            return
+        call = self.by_message.get(message.name)
+        if call is not None:
+            call.since_ms = min(call.since_ms, now_ms)  # The clock may have been set back.
+            if steps and call.step >= len(steps):
+                # The settings now have fewer steps. Restart without paging anyone twice.
+                call.passed = []
+                call.turn(0, on_duty, now_ms)
+        if not message.is_open_page:
+            if call is not None:
+                call.answered = bool(message.acknowledged)
+                call.since_ms = now_ms
+            return
+        if call is None:
+            call = self.by_message[message.name] = Call(now_ms, passed=[], off=[])
+            call.turn(0, on_duty, now_ms)
+        elif call.answered:
+            # The acknowledgement expired before the incident was resolved, or there is a new
+            # problem.
+            call.lapses, call.vain = call.lapses + 1, 0
+            _begin_again(call, on_duty, now_ms)
+        elif steps:
+            _go_on(call, steps, on_duty, now_ms, has_it=has(call.step))
+
+    def is_called(self, message: Message, step: int) -> bool:
+        """Check whether the recipient at ``step`` should be paged for ``message``."""
+        call = self.by_message.get(message.name)
+        return call is not None and step <= call.step and step not in (*call.passed, *call.off)
+
+    def round(self, message: Message, *, is_listed: bool = True) -> int:
+        """Return how often paging has restarted for ``message``.
+
+        For a channel that is not a paging step, count only the restarts after an acknowledgement.
+        """
+        call = self.by_message.get(message.name)
+        if call is None:
+            return 0
+        return call.round if is_listed else call.lapses
+
+    @property
+    def passed_over(self) -> set[int]:
+        """The steps that were skipped because their channel failed to deliver."""
+        return {step for call in self.by_message.values() for step in call.passed}
+
+
+def _go_on(
+    call: Call, steps: Sequence[Step], on_duty: Collection[int], now_ms: int, *, has_it: bool
+) -> None:
+    waited_ms = now_ms - call.since_ms
+    if has_it:
+        # PagerDuty has its own escalation policy, so do not advance past it.
+        if steps[call.step].by == "pagerduty" or waited_ms < 1_000 * steps[call.step].wait_s:
+            return
+        if call.turn(call.step + 1, on_duty, now_ms):
+            return
+        if call.vain < MOST_ROUNDS or waited_ms >= SLOWLY_MS:
+            call.vain += 1
+            _begin_again(call, on_duty, now_ms)
+    elif waited_ms >= STUCK_MS:
+        before = call.step
+        if call.turn(call.step + 1, on_duty, now_ms):
+            call.passed.append(before)
+        else:
+            # No step is left, so retry all of them until one delivers.
+            call.passed, call.since_ms = [], now_ms
+
+
+def _begin_again(call: Call, on_duty: Collection[int], now_ms: int) -> None:
+    call.round += 1
+    call.answered, call.since_ms, call.passed = False, now_ms, []
+    call.turn(0, on_duty, now_ms)

@@ -1,0 +1,73 @@
+"""The ``HandOver`` class of earlier releases, kept for third-party code.
+
+It drives the notifier's ``[handover]`` channels one call at a time.
+"""
+
+import weakref
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Protocol
+
+from engine.consensus.cluster.policy import Handover
+from engine.notify.channels.handover import handover_ways, told_before
+from engine.notify.delivery import Habit, Listener
+from engine.notify.engine_status import Alarm
+from engine.notify.journal import Journal
+from engine.notify.message import message_of
+from engine.notify.sender import Sender, Wanted
+
+__all__ = ["HandOver"]
+
+
+class Named(Protocol):
+    """The name and id of the cluster that the alarms belong to, as provided by a genesis."""
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def cluster(self) -> bytes: ...
+
+
+class _Given:
+    """Clock that returns the time that the caller last supplied."""
+
+    now_ms = 0
+
+    def unix_ms(self) -> int:
+        return self.now_ms
+
+    def monotonic_ns(self) -> int:
+        return self.now_ms * 1_000_000
+
+
+class HandOver:
+    """Sender that delivers each alarm once to the ``[handover]`` channels."""
+
+    def __init__(self, ways: Handover, path: Path, genesis: Named) -> None:
+        """Resume from the delivery record at ``path``, and keep a journal next to it."""
+        self._genesis, self._before, self._clock = genesis, told_before(path), _Given()
+        self._journal = Journal(path.with_name(f"{path.name}.sqlite"))
+        weakref.finalize(self, self._journal.close)
+        named = handover_ways(ways, self._clock).items()
+        self._senders = [Sender(name, way, self._journal, self._clock) for name, way in named]
+        self.notices: tuple[str, ...] = ()
+        """The delivery status of the newest alarm, as text."""
+        self.is_stuck = False
+        """Whether an alarm is still waiting for delivery."""
+
+    async def tell(self, alarms: Sequence[Alarm], now_ms: int) -> None:
+        """Send the undelivered alarms whose retry delay has passed."""
+        self._clock.now_ms = now_ms
+        fleet, cluster = self._genesis.name, self._genesis.cluster.hex()
+        new = [message_of(it, fleet, cluster) for it in alarms if it.id not in self._before]
+        for sender in self._senders:
+            self._journal.let_go(sender.name, but={it.name for it in new})
+            sender.want([Wanted(it, Listener(Habit.ONCE)) for it in new])
+            for _ in range(len(new) or 1):
+                await sender.send_next()
+        why = "; ".join(it.why for it in self._senders if it.why)
+        self.is_stuck = bool(why)
+        if alarms:
+            said = f"NOT handed over: {why}" if why else "people were told"
+            nobody = "nobody was paged: nobody is named in [handover]"
+            self.notices = (f"{alarms[-1].id}: {said if self._senders else nobody}",)

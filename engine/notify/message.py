@@ -1,0 +1,175 @@
+"""The channel-independent content of a notification. No I/O."""
+
+import unicodedata
+from datetime import datetime, tzinfo
+
+import msgspec
+
+from engine.core.codec import digest_of, encode
+from engine.core.truncate import in_the_middle
+from engine.notify.engine_status import TRACE, Alarm, Fact, Stage
+from engine.notify.summary.formatting import span as exactly
+
+MOST_WORDS = 300
+"""Maximum length of one piece of external text."""
+MAX_TRACE_LINE = 160
+
+
+class Message(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The current content of a notification about one incident or a group of incidents."""
+
+    name: str
+    """The notification's id. It never changes and is never reused."""
+    fleet: str
+    stage: Stage
+    title: str
+    facts: tuple[Fact, ...] = ()
+    keys: tuple[str, ...] = ()
+    """The keys of the open incidents and alarms in the notification."""
+    since_ms: int = 0
+    ended_ms: int = 0
+    """The resolution time in Unix milliseconds, or 0 while the notification is open."""
+    settled: bool = False
+    """Whether the resolution has lasted long enough to be sent on channels that alert people."""
+    acknowledged: str = ""
+    """The people who acknowledged the notification."""
+    is_test: bool = False
+    asked: int = 0
+    """Number of new approval requests since the notification was opened."""
+    do: str = ""
+    """The recipient's next step, or the remaining follow-up after the resolution."""
+    url: str = ""
+    """The URL of the incident's web page, or empty if no page is reachable from other machines."""
+    well_since_ms: int = 0
+    """Time since which user requests succeed again while the incident is still open, otherwise 0."""
+    waits_until_ms: int = 0
+    """The deadline for approving the plan, or 0 if no plan is waiting."""
+    alarm: Alarm | None = None
+    """The alarm to send, for channels that receive each alarm only once."""
+    cluster: str = ""
+    """The id of the cluster that raised ``alarm``."""
+    revision: int = 0
+    """Counter that increases with each new incident or new cause, but not with a repeat."""
+    is_storm: bool = False
+    """Whether the message covers so many incidents that its updates are rate-limited."""
+    ongoing: str = ""
+    """What else is failing when the end is announced. A change of it alone is never sent."""
+
+    @property
+    def is_over(self) -> bool:
+        """Whether all incidents in the notification are resolved."""
+        return self.stage is Stage.OVER
+
+    @property
+    def is_open_page(self) -> bool:
+        """Whether the notification is urgent and unacknowledged, so someone should be paged."""
+        return self.stage.is_urgent and not self.acknowledged
+
+    @property
+    def digest(self) -> str:
+        """A hash of the content, which changes whenever the text does."""
+        lasting = msgspec.structs.replace(self, settled=False, ongoing="")
+        return digest_of("message", encode(lasting)).hex()[:16]
+
+    def subject(self) -> str:
+        """Return the subject line without the status, such as ``[shop] Payments crashed``."""
+        mark = "TEST, ignore this: " if self.is_test else ""
+        return plain(f"{mark}[{self.fleet}] {self.title}")
+
+    def headline(self) -> str:
+        """Return the subject and status in one line, such as ``[shop] Payments crashed.
+
+        Restart it.``.
+        """
+        return plain(f"{self.subject().rstrip('.')}. {self.status.rstrip('.')}.")
+
+    @property
+    def status(self) -> str:
+        """The recipient's next step, or else the incident's current status."""
+        if self.acknowledged and not self.is_over:
+            return f"{self.acknowledged} looks after it"
+        if self.is_over and self.do:
+            advice = f"If nobody has fixed the cause: {self.do[:1].lower()}{self.do[1:]}"
+            if self.ongoing:
+                return f"This incident is over. {advice.rstrip('.')}. Note that {self.ongoing}"
+            return f"It is over. {advice}"
+        if self.is_over and self.ongoing:
+            return f"This incident is over, but {self.ongoing}"
+        return (self.do if self.stage.is_urgent else "") or _STATUS[self.stage]
+
+
+_STATUS = {
+    Stage.OVER: "It is over",
+    Stage.MENDING: "The swarm is on it",
+    Stage.ASKS: "It waits for your word",
+    Stage.PEOPLE: "It needs you",
+}
+
+
+def message_of(alarm: Alarm, fleet: str, cluster: str) -> Message:
+    """Convert ``alarm`` to a message for channels that receive each alarm only once."""
+    name = f"{cluster[:12]} {alarm.id}"
+    return Message(name, fleet, Stage.PEOPLE, alarm.why, alarm=alarm, cluster=cluster)
+
+
+def plain(text: str, most: int = MOST_WORDS) -> str:
+    """Return ``text`` as one line without invisible characters, at most ``most`` characters long."""
+    seen = "".join(" " if unicodedata.category(it)[0] in "CZ" else it for it in text)
+    return in_the_middle(" ".join(seen.split()), most)
+
+
+def text_lines(fact: Fact, most: int = MOST_WORDS) -> list[str]:
+    """Return the printable lines of ``fact``, each of at most ``most`` characters.
+
+    Only a stack trace has more than one line.
+    """
+    if fact.label != TRACE:
+        return [plain(fact.words, most)]
+    return [plain(it, min(most, MAX_TRACE_LINE)) for it in fact.words.splitlines()]
+
+
+def as_text(fact: Fact) -> str:
+    """Format ``fact`` for a plain-text message. A stack trace is indented below its label."""
+    if fact.label != TRACE:
+        return f"{fact.label}: {fact.words}"
+    return "\n    ".join([f"{fact.label}:", *text_lines(fact)])
+
+
+def clock(at_ms: int, zone: tzinfo | None) -> str:
+    """Format a time of day with its time zone, such as ``02:14 CET``."""
+    return f"{datetime.fromtimestamp(at_ms / 1_000, zone).astimezone(zone):%H:%M %Z}"
+
+
+def lines_of(message: Message, zone: tzinfo | None) -> list[Fact]:
+    """Return all the labeled lines shown below the headline, including the times."""
+    began = [Fact("Since", clock(message.since_ms, zone))] if message.since_ms else []
+    lasted = exactly(message.ended_ms - message.since_ms)
+    ended = f"{clock(message.ended_ms, zone)}, after {lasted}" if message.ended_ms else ""
+    # Put the link first, because a long message is truncated at the end.
+    page = [Fact("Its page", message.url)] if message.url else []
+    asked = clock(message.waits_until_ms, zone) if message.waits_until_ms else ""
+    return [
+        *page,
+        *well_again(message, zone),
+        *(it for it in message.facts if it.label != TRACE),
+        *([Fact("The plan waits until", asked)] if asked else []),
+        *began,
+        *([Fact("Over", ended)] if ended else []),
+        *(it for it in message.facts if it.label == TRACE),
+    ]
+
+
+def well_again(message: Message, zone: tzinfo | None) -> list[Fact]:
+    """Return a line saying that users have recovered, if they have and the incident is still open."""
+    if not message.well_since_ms or message.is_over:
+        return []
+    since = f"served again since {clock(message.well_since_ms, zone)}"
+    return [Fact("Users", f"{since}; it is over once all agents see everything as usual")]
+
+
+def span(seconds: int) -> str:
+    """Format a duration as ``40 s``, ``12 min`` or ``3 h 5 min``."""
+    if seconds < 120:
+        return f"{max(0, seconds)} s"
+    minutes = seconds // 60
+    return f"{minutes} min" if minutes < 120 else f"{minutes // 60} h {minutes % 60} min"

@@ -1,0 +1,185 @@
+"""Rules that separate a new incident or cause from a repeat of a known one. No I/O."""
+
+from collections.abc import Collection, Iterable
+
+import msgspec
+
+from engine.notify.engine_status import Alarm, Failure, Stage, Trouble
+
+MAX_RETURNS = 3
+"""Maximum number of notifications for a fault that alternates with others.
+
+Beyond that it is flapping.
+"""
+MAX_CAUSES = 16
+"""Maximum number of causes remembered per subject and per incident. The oldest is dropped."""
+FORGET_FAILURE_MS = 600_000
+"""A failure that has been absent for this long is new when it returns."""
+
+
+def fault_of(trouble: Trouble) -> str:
+    """Return a name for an incident's fault that is the same each time the fault occurs."""
+    return trouble.fault or trouble.title
+
+
+def _is_covered(cause: str, known: Iterable[str]) -> bool:
+    """Check whether ``cause`` is a known cause, or a known cause with less detail."""
+    return any(f"{it} ".startswith(f"{cause} ") for it in known)
+
+
+class CauseHistory(msgspec.Struct, omit_defaults=True):
+    """The causes that were reported for one subject. It is stored across restarts."""
+
+    by_incident: dict[str, list[str]] = {}
+    """The causes of each open incident, oldest first."""
+    latest: str = ""
+    latest_template: str = ""
+    counts: dict[str, int] = {}
+    """How many incidents were reported as new, by fault."""
+    is_repeat: bool = False
+    """Whether the latest incident was taken for a repeat, and so had no notification."""
+
+    def observe(self, trouble: Trouble) -> bool:
+        """Record ``trouble`` and return whether it needs a notification of its own."""
+        fault = fault_of(trouble)
+        causes = self.by_incident.get(trouble.key)
+        if trouble.is_undiagnosed and (causes or not trouble.stage.is_urgent):
+            return False  # Only the diagnosis will show whether this is a repeat.
+        if causes is None:
+            self.by_incident[trouble.key] = [fault]
+            is_new = self._is_new_incident(trouble, fault)
+            self.is_repeat = bool(self.latest) and not is_new
+        elif _is_covered(fault, causes):
+            return False
+        else:
+            causes[:] = [*causes[1 - MAX_CAUSES :], fault]
+            # A fault that flaps may pass through the same diagnoses each time.
+            is_new = self._count(fault)
+            self.is_repeat &= not is_new
+        self.latest, self.latest_template = fault, trouble.template
+        return is_new
+
+    def keep_only(self, keys: Collection[str]) -> None:
+        """Drop the incidents that are not in ``keys``."""
+        self.by_incident = {key: it for key, it in self.by_incident.items() if key in keys}
+
+    def _is_new_incident(self, trouble: Trouble, fault: str) -> bool:
+        if not self.latest:
+            # The first incident opens the notification, so its first cause adds none.
+            self._count(fault)
+            return False
+        templates = {trouble.template, self.latest_template}
+        has_other_error = "" not in templates and len(templates) > 1
+        return (fault != self.latest or has_other_error) and self._count(fault)
+
+    def _count(self, fault: str) -> bool:
+        """Count one report of ``fault``. Return False once the fault is flapping."""
+        self.counts[fault] = self.counts.pop(fault, 0) + 1
+        if len(self.counts) > MAX_CAUSES:
+            del self.counts[next(iter(self.counts))]
+        return self.counts[fault] <= MAX_RETURNS
+
+
+class _Reported(msgspec.Struct, omit_defaults=True):
+    """One failure that needs no further notification while it lasts."""
+
+    seen_ms: int
+    times: int = 0
+    has_ended: bool = False
+
+
+class FailureHistory(msgspec.Struct, omit_defaults=True):
+    """The failures that were reported for one subject. It is stored across restarts."""
+
+    reported: dict[str, _Reported] = {}
+    newest: dict[str, str] = {}
+    """By open incident, the latest failure that had a notification of its own."""
+
+    def begin(self, trouble: Trouble, causes: CauseHistory, now_ms: int) -> None:
+        """Record a new incident. Its first notification covers the failures that it has by then."""
+        self._end_all_but(trouble.failures)
+        if trouble.key in causes.by_incident and not causes.is_repeat:
+            self.reported |= {it.text: _Reported(now_ms) for it in trouble.failures}
+
+    def observe(self, trouble: Trouble, causes: CauseHistory, now_ms: int) -> bool:
+        """Record the failures of ``trouble`` and return whether one needs a notification."""
+        recent = [it for it in self.reported.items() if now_ms - it[1].seen_ms < FORGET_FAILURE_MS]
+        self.reported = dict(recent[-MAX_CAUSES:])
+        if trouble.well_since_ms:
+            self._end_all_but(trouble.failures)
+        new = [it for it in trouble.failures if self._is_new(it, trouble, causes, now_ms)]
+        if new:
+            self.newest[trouble.key] = new[-1].text
+        return bool(new)
+
+    def keep_only(self, keys: Collection[str]) -> None:
+        """Drop the incidents that are not in ``keys``."""
+        self.newest = {key: it for key, it in self.newest.items() if key in keys}
+
+    def _end_all_but(self, failures: Iterable[Failure]) -> None:
+        """Mark the other failures as ended, so that each is new when it returns."""
+        for text in self.reported.keys() - {it.text for it in failures}:
+            self.reported[text].has_ended = True
+
+    def named(self, trouble: Trouble) -> Trouble:
+        """Return ``trouble`` with its new failure first in the title, while that failure lasts."""
+        text = self.newest.get(trouble.key)
+        failure = next((it for it in trouble.failures if it.text == text), None)
+        if failure is None:
+            return trouble
+        is_for_people = trouble.stage is Stage.PEOPLE and failure.service
+        return msgspec.structs.replace(
+            trouble,
+            title=f"New failure: {failure.text}. Already open: {trouble.title}",
+            do=f"Look at {failure.service} first" if is_for_people else trouble.do,
+        )
+
+    def _is_new(
+        self, failure: Failure, trouble: Trouble, causes: CauseHistory, now_ms: int
+    ) -> bool:
+        known = self.reported.get(failure.text)
+        if known is not None and (failure.is_initial or not known.has_ended):
+            known.seen_ms, known.has_ended = now_ms, False
+            return False
+        if failure.is_initial and trouble.key not in causes.by_incident:
+            return False  # Only the diagnosis will show whether the incident is a repeat.
+        is_covered = failure.is_explained or (failure.is_initial and not causes.is_repeat)
+        if not is_covered and not failure.is_confirmed:
+            return False
+        times = (known.times if known is not None else 0) + (not is_covered)
+        self.reported[failure.text] = _Reported(now_ms, times)
+        return not is_covered and times <= MAX_RETURNS
+
+
+def _new_failures(trouble: Trouble) -> list[str]:
+    return [
+        it.text
+        for it in trouble.failures
+        if it.is_confirmed and not it.is_initial and not it.is_explained
+    ]
+
+
+class AlarmCauses(msgspec.Struct, omit_defaults=True):
+    """The causes of each active alarm, for channels that receive an alarm id only once."""
+
+    by_alarm: dict[str, list[str]] = {}
+
+    def renamed(self, alarms: Iterable[Alarm], troubles: Iterable[Trouble]) -> list[Alarm]:
+        """Return ``alarms``, with a new id for each alarm whose incident has a new cause."""
+        troubles = list(troubles)
+        failures = {it.key: _new_failures(it) for it in troubles}
+        diagnosed = {it.key: fault_of(it) for it in troubles if not it.is_undiagnosed}
+        before, self.by_alarm = self.by_alarm, {}
+        found = []
+        for alarm in alarms:
+            cause = diagnosed.get(alarm.incident, "")
+            new = failures.get(alarm.incident, [])
+            causes = before.get(alarm.id, [cause, *new])
+            for it in (cause, *new):
+                if it and len(causes) < MAX_CAUSES and not _is_covered(it, causes):
+                    causes = [*causes, it]
+            self.by_alarm[alarm.id] = causes
+            suffix = f" cause {len(causes)}" if len(causes) > 1 else ""
+            why = "; new failure: ".join([alarm.why, *new])
+            found.append(msgspec.structs.replace(alarm, id=alarm.id + suffix, why=why))
+        return found

@@ -1,0 +1,339 @@
+"""The notifier's process. Each cluster has one, and only it holds the notification tokens."""
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable
+from contextlib import closing
+from functools import partial
+from typing import Protocol
+
+import aiohttp
+import structlog
+
+from engine.core.clock import Clock, SystemClock
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.process.child_config import leave_orders, orders_in
+from engine.core.process.instance_lock import holder_of, move_in
+from engine.core.signing import Ed25519Signer, Signer
+from engine.notify.ask_subprocess import Asking
+from engine.notify.channel_setup import crew_of, zone_of
+from engine.notify.channels.discord import Discord
+from engine.notify.channels.discord_clicks import DiscordClicks
+from engine.notify.channels.handover import told_before
+from engine.notify.channels.pagerduty_responses import PagerDutyAnswers
+from engine.notify.channels.slack import Slack
+from engine.notify.channels.slack_clicks import SlackClicks
+from engine.notify.channels.slack_questions import Questions
+from engine.notify.channels.telegram import Telegram
+from engine.notify.channels.telegram_responses import TelegramAnswers
+from engine.notify.delivery import Habit
+from engine.notify.dispatcher import Dispatcher, Member
+from engine.notify.engine_socket import serve_engine
+from engine.notify.engine_status import Situation, Word
+from engine.notify.heartbeat import Heartbeat
+from engine.notify.journal import Journal
+from engine.notify.message import Message, message_of
+from engine.notify.message import clock as time_of_day
+from engine.notify.responses import Answer
+from engine.notify.secrets import Secrets
+from engine.notify.self_monitoring import SILENT_MS
+from engine.notify.sender import Sender, Wanted
+from engine.notify.settings import Orders, Tell
+from engine.notify.web.pages import Pages
+
+THINK_EVERY_S = 0.25
+LOOK_EVERY_S, MOST_ALONE_S = 1.0, 86_400.0
+"""While the engine is down: how often to check for a new one, and how long to keep running."""
+BROKEN_S = 5.0
+"""Delay before a crashed auxiliary task is restarted."""
+MOST_EARLY = 64
+"""Maximum number of responses buffered at startup until the current notifications are known."""
+
+log = structlog.get_logger()
+
+
+class _Ear(Protocol):
+    """A task that receives people's acknowledgements and notes from one channel."""
+
+    why: str
+    """The reason why responses cannot be received, or empty if they can."""
+
+    async def run(self) -> None:
+        """Receive responses until cancelled."""
+        ...
+
+
+async def _beside(run: Callable[[], Awaitable[None]]) -> None:
+    """Run an auxiliary task and restart it after errors, so that a bug in it cannot stop notifications."""
+    while True:
+        try:
+            await run()
+        except Exception as error:
+            # Log only the type, because the message may contain a secret URL.
+            log.error("broken_beside", why=type(error).__name__)
+        await asyncio.sleep(BROKEN_S)
+
+
+def _has(secrets: Secrets, name: str) -> bool:
+    try:
+        return bool(secrets.find(name))
+    except Malformed as error:
+        log.warning("secret_not_used", why=str(error))
+        return False
+
+
+def write_orders(paths: RunPaths, orders: Orders) -> None:
+    """Save the notifier's configuration in the data directory for its next start."""
+    leave_orders(paths.teller_orders, orders)
+
+
+def read_orders(paths: RunPaths) -> Orders:
+    """Read the notifier's configuration from the data directory.
+
+    Raises:
+        Malformed: The file is missing or invalid.
+    """
+    return orders_in(paths.teller_orders, Orders)
+
+
+async def run_teller(paths: RunPaths) -> None:
+    """Run the notifier for the data directory ``paths`` until cancelled.
+
+    Raises:
+        Malformed: Another notifier is running, or a file is invalid.
+        KeyFileError: The notifier's key is unusable.
+    """
+    # Allow only one notifier, because two would send everything twice.
+    await move_in(paths.teller, "teller")
+    orders = read_orders(paths)
+    signer = Ed25519Signer.load_or_create(paths.teller / "key")
+    with closing(Journal(paths.teller_journal)) as journal:
+        async with aiohttp.ClientSession() as session:
+            teller = Teller(paths, orders, signer, journal, session, SystemClock())
+            await teller.run()
+
+
+async def until_replaced(paths: RunPaths) -> None:
+    """Wait for a new engine to start, for at most a day, so the notifier can report the outage."""
+    for _ in range(int(MOST_ALONE_S / LOOK_EVERY_S)):
+        await asyncio.sleep(LOOK_EVERY_S)
+        if holder_of(paths.engine) or not paths.teller.exists():
+            return
+
+
+class Teller:
+    """The running notifier: a dispatcher that decides what to send, and a task for each channel."""
+
+    def __init__(
+        self,
+        paths: RunPaths,
+        orders: Orders,
+        signer: Signer,
+        journal: Journal,
+        session: aiohttp.ClientSession,
+        clock: Clock,
+    ) -> None:
+        """Set up the channels and resume from the state in ``journal``."""
+        self._paths = paths
+        self._signer = signer
+        self._journal = journal
+        self._clock = clock
+        self._tell = tell = orders.tell or Tell()
+        secrets = Secrets(tell.secrets)
+        crew = list(crew_of(tell, secrets, session, clock, journal.newest_receipt, orders.handover))
+        self.senders = {
+            it.member.name: Sender(it.member.name, it.way, journal, clock, it.gap_s, self._called)
+            for it in crew
+        }
+        self.couriers = self.senders
+        """Its former name."""
+        self._dispatcher = self._go_on([it.member for it in crew])
+        self._persons = {it.member.name: it.member.person for it in crew}
+        self._to = {it.member.name: it.member.to for it in crew}
+        self._told_once = {it.member.name for it in crew if it.member.habit is Habit.ONCE}
+        self._told_before = told_before(paths.engine / "handover.jsonl")
+        self.pages = None
+        if tell.public_url:
+            self.pages = Pages(tell, paths.links_key, journal, self.take, clock)
+        self._situation: Situation | None = None
+        self._heard_ms = 0
+        self._knows_messages = False
+        self._early: deque[Answer] = deque(maxlen=MOST_EARLY)
+        self._heartbeat = Heartbeat(secrets, session) if tell.heartbeat else None
+        self._questions: Questions | None = None
+        self._ears: dict[str, _Ear] = {}
+        """The response listener of each channel, by channel name."""
+        self._with_warnings: list[TelegramAnswers | Discord] = []
+        for one in crew:
+            if isinstance(one.way, Slack) and _has(secrets, "slack-app-token"):
+                asking, has_model = Asking(paths.private), paths.scribe_socket.exists
+                self._questions = Questions(one.way, asking, self.incident_at, has_model, clock)
+                clicks = SlackClicks(one.way, session, self.take, self._questions.take)
+                self._ears["Slack"] = clicks
+            elif isinstance(one.way, Telegram):
+                message_at = partial(journal.standing_below, "telegram")
+                self._ears["Telegram"] = telegram = TelegramAnswers(one.way, self.take, message_at)
+                self._with_warnings.append(telegram)
+            elif isinstance(one.way, Discord):
+                self._ears["Discord"] = DiscordClicks(one.way, secrets, session, self.take)
+                self._with_warnings.append(one.way)
+        if "pagerduty" in self.senders and _has(secrets, "pagerduty-api-token"):
+            answers = PagerDutyAnswers(tell, secrets, session, self._alerts, self.take)
+            self._ears["PagerDuty"] = answers
+
+    def _go_on(self, members: list[Member]) -> Dispatcher:
+        try:
+            return Dispatcher(self._tell, members, self._journal.state)
+        except Malformed as error:
+            # Notification names are deterministic, so the channels still recognize the open ones.
+            log.warning("memory_not_used", why=str(error))
+            return Dispatcher(self._tell, members)
+
+    async def run(self) -> None:
+        """Serve the engine's socket, dispatch and send notifications until cancelled."""
+        async with serve_engine(self._paths.teller_socket, self.hear), asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._think())
+            if self.pages is not None:
+                tasks.create_task(_beside(self.pages.server.run))
+            for sender in self.senders.values():
+                tasks.create_task(sender.run())
+            for ear in self._ears.values():
+                tasks.create_task(_beside(ear.run))
+            if self._questions is not None:
+                tasks.create_task(_beside(self._questions.run))
+            if self._heartbeat is not None:
+                tasks.create_task(_beside(partial(self._heartbeat.run, self._is_well)))
+
+    # --- engine status ----------------------------------------------------------------------------
+
+    def hear(self, situation: Situation) -> Word:
+        """Store the engine's status, and reply with warnings and submissions for the ledger."""
+        self._situation, self._heard_ms = situation, self._monotonic_ms()
+        said = self._dispatcher.say(situation, self._signer, self._clock.unix_ms())
+        return Word(self.notices, said)
+
+    @property
+    def notices(self) -> tuple[str, ...]:
+        """The notification status messages, such as delivery failures, that every screen must show."""
+        zone, found = zone_of(self._tell), []
+        for name, sender in self.senders.items():
+            if sender.stuck_ms and name not in self._told_once:
+                since = time_of_day(sender.stuck_ms, zone)
+                found.append(f"NOT told by {name} since {since}: {sender.why}")
+        if self._dispatcher.passed_over:
+            steps = self._tell.steps
+            ways = ", ".join(
+                dict.fromkeys(steps[it].by for it in sorted(self._dispatcher.passed_over))
+            )
+            found.append(f"{ways} took no page: the next one on the list was called instead")
+        if self._heartbeat is not None and self._heartbeat.why:
+            found.append(f"the heartbeat is not heard: {self._heartbeat.why}")
+        found += [
+            f"nobody can answer in {it}: {ear.why}" for it, ear in self._ears.items() if ear.why
+        ]
+        found += [it.warning for it in self._with_warnings if it.warning]
+        if self._questions is not None and self._questions.why:
+            found.append(f"questions in Slack are not answered: {self._questions.why}")
+        if self.pages is not None and self.pages.server.why:
+            found.append(f"the links in messages do not open: {self.pages.server.why}")
+        return (*found, *self._of_handover())
+
+    def _of_handover(self) -> tuple[str, ...]:
+        """Return the ``[handover]`` delivery status of the newest active alarm."""
+        senders, situation = [self.senders[it] for it in sorted(self._told_once)], self._situation
+        alarms = (*situation.alarms, *self._dispatcher.alarms) if situation is not None else ()
+        if situation is None or not senders or not alarms:
+            return ()
+        newest = alarms[-1]
+        if why := "; ".join(it.why for it in senders if it.why):
+            return (f"{newest.id}: NOT handed over: {why}",)
+        message = message_of(newest, situation.fleet, situation.cluster)
+        is_told = newest.id in self._told_before or all(it.has(message) for it in senders)
+        return (f"{newest.id}: people were told",) if is_told else ()
+
+    def _monotonic_ms(self) -> int:
+        return self._clock.monotonic_ns() // 1_000_000
+
+    # --- dispatching ------------------------------------------------------------------------------
+
+    async def _think(self) -> None:
+        while True:
+            self.think()
+            await asyncio.sleep(THINK_EVERY_S)
+
+    def think(self) -> None:
+        """Compute the current notifications, save the state and update each channel's sender."""
+        if self._situation is None:
+            return
+        now_ms, monotonic_ms = self._clock.unix_ms(), self._monotonic_ms()
+        wanted = self._dispatcher.step(
+            self._situation,
+            monotonic_ms - self._heard_ms,
+            now_ms,
+            monotonic_ms,
+            self._journal.standing(),
+            self._has,
+        )
+        self._knows_messages = True
+        early = [it for it in self._early if self._dispatcher.take(it, now_ms)]
+        self._early.clear()
+        # Save before sending, so that a restarted notifier uses the same notification names.
+        self._journal.keep(self._dispatcher.state)
+        if self.pages is not None:
+            self.pages.step(self._dispatcher.messages, self._situation)
+            for answer in early:
+                self.pages.answer(answer)
+        for name, rows in wanted.items():
+            if name in self._told_once:
+                self._journal.let_go(name, but={it.name for it, _ in rows})
+                letters = [
+                    Wanted(it, how)
+                    for it, how in rows
+                    if it.alarm and it.alarm.id not in self._told_before
+                ]
+            else:
+                letters = [Wanted(self._linked(it, self._persons[name]), how) for it, how in rows]
+            self.senders[name].want(letters)
+
+    def _linked(self, message: Message, person: str) -> Message:
+        return message if self.pages is None else self.pages.linked(message, person)
+
+    def _has(self, way: str, message: Message) -> bool:
+        return self.senders[way].has(message)
+
+    def _called(self, way: str, message: Message) -> None:
+        if self._situation is not None and way not in self._told_once:
+            self._dispatcher.called(way, message, self._situation, self._clock.unix_ms())
+            if self.pages is not None:
+                self.pages.call(way, message, self._to[way])
+            # Save immediately, because the page will not be sent again just to be recorded.
+            self._journal.keep(self._dispatcher.state)
+
+    def take(self, answer: Answer) -> None:
+        """Process a person's response to a notification."""
+        if not self._knows_messages:
+            # A response can arrive before the first dispatch has determined the notifications.
+            self._early.append(answer)
+        elif self._dispatcher.take(answer, self._clock.unix_ms()):
+            if self.pages is not None:
+                self.pages.answer(answer)
+            log.info("answered", way=answer.way, message=answer.message, note=bool(answer.text))
+            self.think()
+
+    def incident_at(self, place: str) -> str:
+        """Return the incident number for the Slack message with the timestamp ``place``."""
+        message = self._journal.standing_below("slack", place)
+        return self._dispatcher.incident_of(message).rpartition("#")[2]
+
+    def _alerts(self) -> dict[str, str]:
+        standing = self._journal.standing_at("pagerduty")
+        return {name: receipt.get("key", name) for name, receipt in standing.items()}
+
+    def _is_well(self) -> bool:
+        """Check that there is a quorum, the engine is reporting, and no alarm or stuck page exists."""
+        if self._situation is None or self._dispatcher.alarms:
+            return False
+        silent_ms = self._monotonic_ms() - self._heard_ms
+        stuck = any(it.is_page_stuck for it in self.senders.values())
+        return self._situation.ready and silent_ms < SILENT_MS and not stuck

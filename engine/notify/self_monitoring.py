@@ -1,0 +1,124 @@
+"""Alarms about the swarm's own health, raised without a vote. No I/O.
+
+They cover a lost quorum, missing telemetry, a silent engine or node, low disk space and ledger errors.
+"""
+
+from collections.abc import Iterable
+
+from engine.notify.engine_status import Alarm, Away, Situation
+
+DEAD_MAN_MS = 15_000
+"""An alarm is raised after this long without a quorum or without telemetry."""
+START_MS = 300_000
+"""An alarm is raised if the swarm has not become healthy this long after startup."""
+SILENT_MS = 10_000
+"""The engine counts as silent after this long. It normally reports every two seconds."""
+DISK_MS = 600_000
+"""Free space must last this long before a new disk alarm is raised, so a disk near the threshold does not page all night."""
+
+MOST_NAMED = 5
+NO_QUORUM = "fewer agents than a quorum are well"
+NO_TELEMETRY = "telemetry is stale"
+NO_ENGINE = "the engine says nothing"
+
+
+class LowDisk:
+    """Source of one alarm for each period of low disk space in the data directory."""
+
+    def __init__(self, patience_ms: int = DISK_MS, alarm: Alarm | None = None) -> None:
+        """Start without an alarm, or resume with a previously raised ``alarm``."""
+        self._patience_ms = patience_ms
+        self._alarm = alarm
+        self._low_ms = 0
+
+    def step(self, now_ms: int, trouble: str, remedy: str) -> Alarm | None:
+        """Return the disk alarm at Unix time ``now_ms``, or None if ``trouble`` is empty."""
+        if not trouble:
+            if self._alarm is not None and now_ms - self._low_ms >= self._patience_ms:
+                self._alarm = None
+            return None
+        self._low_ms = now_ms
+        if self._alarm is None:
+            self._alarm = Alarm(id=f"disk-{now_ms}", kind="disk", why=trouble, remedy=remedy)
+        return self._alarm
+
+
+class DeadMan:
+    """Source of one alarm for each period in which the swarm is unhealthy for too long."""
+
+    def __init__(self, patience_ms: int = DEAD_MAN_MS) -> None:
+        """Start disarmed until the swarm is first healthy, so that startup raises no alarm."""
+        self._patience_ms = patience_ms
+        self._well_ms: int | None = None
+        self._told = False
+
+    def step(self, now_ms: int, *, well: bool, why: str) -> Alarm | None:
+        """Return an alarm once the swarm has been unhealthy for too long.
+
+        ``now_ms`` is monotonic.
+        """
+        if well:
+            self._well_ms, self._told = now_ms, False
+        if self._told or self._well_ms is None or now_ms - self._well_ms < self._patience_ms:
+            return None
+        self._told = True
+        return Alarm(id=f"dead-man-{self._well_ms}", kind="dead-man", why=why)
+
+
+class OwnAlarms:
+    """Tracker of all active alarms about the swarm's own health."""
+
+    def __init__(self, standing: Iterable[Alarm] = ()) -> None:
+        """Resume with the alarms that were active before, so a notifier restart resolves none."""
+        by_kind = {alarm.kind: alarm for alarm in standing}
+        self._dead_man, self._low_disk = DeadMan(), LowDisk(alarm=by_kind.get("disk"))
+        self._dead = by_kind.get("dead-man")
+        self._disk, self._ledger = by_kind.get("disk"), by_kind.get("ledger")
+        self._began_ms: int | None = None
+
+    def step(self, situation: Situation, silent_ms: int, now_ms: int) -> tuple[Alarm, ...]:
+        """Update and return the active alarms.
+
+        Args:
+            situation: The engine's latest status.
+            silent_ms: The age of that status.
+            now_ms: The current time on a monotonic clock.
+        """
+        silent = silent_ms >= SILENT_MS
+        well = situation.ready and not situation.blind and not silent
+        why = NO_ENGINE if silent else NO_TELEMETRY if situation.blind else NO_QUORUM
+        # The swarm is known to be healthy only as of the engine's last report.
+        at_ms = now_ms - silent_ms if well else now_ms
+        raised = self._dead_man.step(at_ms, well=well, why=why)
+        if self._began_ms is None:
+            self._began_ms = now_ms
+        if well:
+            self._dead, self._began_ms = None, now_ms
+        elif self._dead is None and (raised or now_ms - self._began_ms >= START_MS):
+            name = f"dead-man-{situation.at_ms}"
+            self._dead = Alarm(name, "dead-man", why, remedy="look: main.py doctor")
+        disk = self._low_disk.step(situation.at_ms, situation.disk, situation.make_room)
+        self._disk = disk or (self._disk if situation.entries_missing else None)
+        if situation.ledger:
+            name = self._ledger.id if self._ledger else f"ledger-{situation.at_ms}"
+            self._ledger = Alarm(name, "ledger", situation.ledger, remedy=situation.ledger_remedy)
+        elif not situation.entries_missing:
+            self._ledger = None
+        away = map(_silence_of, situation.away)
+        return (*filter(None, (self._dead, self._disk, self._ledger)), *away)
+
+
+def _silence_of(away: Away) -> Alarm:
+    """Return the alarm for a node that has stopped reporting.
+
+    It stays active until the node is back.
+    """
+    named = ", ".join(away.services[:MOST_NAMED])
+    more = len(away.services) - MOST_NAMED
+    what = f"{named}{f' and {more} more' if more > 0 else ''}"
+    return Alarm(
+        f"away-{away.place}-{away.since_ms}",
+        "dead-man",
+        f"{away.place} is not heard, so nothing watches {what} there",
+        remedy=f"look whether {away.place} runs, and its network; there: main.py join",
+    )

@@ -1,0 +1,226 @@
+"""The sender task of one channel, which brings its notifications up to date.
+
+Channels never block each other or the dispatcher. Each channel sends sequentially, so a delayed
+update cannot arrive after the incident's resolution.
+"""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+import msgspec
+import structlog
+
+from engine.core.clock import Clock
+from engine.core.codec import Malformed
+from engine.notify.channel import NEVER_S, Letter, NotTaken, Way
+from engine.notify.delivery import Act, Habit, Listener, Told, next_act, reply_due, told_by
+from engine.notify.journal import Intent, Journal
+from engine.notify.message import Message, plain
+
+FIRST_PAUSE_S = 1.0
+MAX_PAUSE_S = 60.0
+PAGE_PAUSE_S = 5.0
+"""Maximum delay between attempts to deliver a page, so that it arrives within ten seconds after the channel recovers."""
+LOOK_EVERY_S = 0.5
+REPLIES = "/replies"
+"""Suffix of the journal slot for a notification's thread replies."""
+
+log = structlog.get_logger()
+
+
+class Wanted(NamedTuple):
+    """A notification that a channel should show, with the channel's delivery options."""
+
+    message: Message
+    listener: Listener
+
+
+class Due(NamedTuple):
+    """A delivery that is due now."""
+
+    act: Act
+    slot: str
+    wanted: Wanted
+
+    @property
+    def message(self) -> Message:
+        """The message to deliver."""
+        return self.wanted.message
+
+
+class Pause(NamedTuple):
+    """The retry state after failed deliveries, timed on a monotonic clock."""
+
+    began_ms: int
+    failures: int
+    asked_s: float
+    """The retry delay that the error specified, or 0 for exponential backoff."""
+
+    def is_over(self, now_ms: int, *, is_page: bool) -> bool:
+        """Check whether the retry delay has passed."""
+        most_s = PAGE_PAUSE_S if is_page else MAX_PAUSE_S
+        pause_s = self.asked_s or min(most_s, FIRST_PAUSE_S * 2 ** min(self.failures - 1, 10))
+        return now_ms - self.began_ms >= int(1_000 * min(pause_s, NEVER_S))
+
+
+class Sender:
+    """Task that delivers the notifications of one channel, with retries."""
+
+    def __init__(
+        self,
+        name: str,
+        way: Way,
+        journal: Journal,
+        clock: Clock,
+        gap_s: float = 0.0,
+        called: Callable[[str, Message], None] = lambda _way, _message: None,
+    ) -> None:
+        """Set up the sender for the channel ``way``.
+
+        ``gap_s`` is the channel's minimum time between messages. ``called`` is invoked for each
+        delivered page.
+        """
+        self.name = name
+        self._way = way
+        self._journal = journal
+        self._clock = clock
+        self._gap_s = gap_s
+        self._called = called
+        self._wanted: Sequence[Wanted] = ()
+        self._pauses: dict[str, Pause] = {}
+        """The backoff state by slot. The empty key applies to the whole channel."""
+        self.why = ""
+        """The reason why the last delivery failed, or empty if it succeeded."""
+        self.stuck_ms = 0
+        """Time since which deliveries have been failing, or 0 if none is."""
+
+    def want(self, wanted: Sequence[Wanted]) -> None:
+        """Replace the set of notifications that the channel should show."""
+        self._wanted = wanted
+
+    def has(self, message: Message) -> bool:
+        """Check whether ``message`` was delivered as a page in the current paging round."""
+        told, _ = self._journal.letter(self.name, message.name)
+        rounds = [it.listener.round for it in self._wanted if it.message.name == message.name]
+        has_it = told is not None and told.stands and told.stage.is_urgent
+        return has_it and told is not None and told.round >= max(rounds, default=0)
+
+    @property
+    def is_page_stuck(self) -> bool:
+        """Whether deliveries are failing while an unacknowledged page is open."""
+        return bool(self.stuck_ms) and any(it.message.is_open_page for it in self._wanted)
+
+    async def run(self) -> None:
+        """Send due deliveries until cancelled."""
+        while True:
+            sent = await self.send_next()
+            await asyncio.sleep(self._gap_s if sent else LOOK_EVERY_S)
+
+    async def send_next(self) -> bool:
+        """Send the most urgent due delivery. Return False if none is due or it failed."""
+        now_ms = self._clock.unix_ms()
+        due = [it for wanted in self._wanted for it in self._due(wanted, now_ms)]
+        if not due:
+            self.why, self.stuck_ms = "", 0
+            return False
+        ready = [it for it in due if not self._pauses_now(it)]
+        if not ready:
+            return False
+        return await self._send(max(ready, key=self._urgency), now_ms)
+
+    def _urgency(self, due: Due) -> tuple[int, int]:
+        """Return a sort key by urgency. At equal urgency, deliveries that keep failing go last."""
+        pause = self._pauses.get(due.slot)
+        return due.message.stage.rank, -pause.failures if pause else 0
+
+    def _pauses_now(self, due: Due) -> bool:
+        now_ms = self._clock.monotonic_ns() // 1_000_000
+        # Retry ``[handover]`` slowly, because its receiver may page someone on each failed attempt.
+        is_page = due.message.is_open_page and due.wanted.listener.habit is not Habit.ONCE
+        pauses = [self._pauses[it] for it in ("", due.slot) if it in self._pauses]
+        return not all(it.is_over(now_ms, is_page=is_page) for it in pauses)
+
+    def _due(self, wanted: Wanted, now_ms: int) -> list[Due]:
+        message, listener = wanted
+        told, intent = self._journal.letter(self.name, message.name)
+        unsure = intent is not None and intent.may_have_arrived
+        if listener.habit is Habit.IN_PLACE:
+            # Send the reply first: in a storm the message is edited constantly, and edits alert
+            # nobody.
+            slot = message.name + REPLIES
+            reply, _ = self._journal.letter(self.name, slot)
+            if reply_due(message, told, reply, listener, now_ms):
+                return [Due(Act.REPLY, slot, wanted)]
+        act = next_act(message, told, listener, now_ms, unsure=unsure)
+        return [] if act is None else [Due(act, message.name, wanted)]
+
+    async def _send(self, due: Due, now_ms: int) -> bool:
+        told, before = self._journal.letter(self.name, due.slot)
+        number = told.number if told is not None else 0
+        repeats = False
+        if before is not None:
+            # Changed content needs a new id, or the receiver would discard it as a duplicate.
+            repeats = (before.act, before.digest) == (due.act, due.message.digest)
+            number = before.number - 1 if repeats else before.number
+        maybe = before is not None and before.may_have_arrived
+        due_ms = before.due_ms if before is not None and repeats else now_ms
+        intent = Intent(due.act, number + 1, due.message.digest, due_ms=due_ms)
+        self._journal.intend(self.name, due.slot, intent)
+        letter = Letter(
+            due.act,
+            due.message,
+            f"{due.slot.replace('/', '-')}-{intent.number}",
+            repeats=maybe and (repeats or due.act is Act.OPEN),
+            receipt=self._receipt(due, told),
+            due_ms=due_ms,
+        )
+        try:
+            receipt = await self._way.send(letter)
+        except (NotTaken, Malformed) as error:
+            self._failed(due, intent, maybe=maybe, error=error, now_ms=now_ms)
+            return False
+        except Exception as error:
+            # A bug in one channel must not stop the others.
+            log.exception("way_broken", way=self.name)
+            why = NotTaken(f"internal error: {type(error).__name__}", may_have_arrived=True)
+            self._failed(due, intent, maybe=maybe, error=why, now_ms=now_ms)
+            return False
+        # Record the page before the receipt. After the receipt it is not resent, so a crash would
+        # lose the record.
+        is_silent = due.wanted.listener.habit is Habit.IN_PLACE and due.act is not Act.REPLY
+        if due.message.is_open_page and not is_silent:
+            self._called(self.name, due.message)
+        taken = told_by(due.message, due.wanted.listener, intent.number, now_ms, receipt)
+        self._journal.receive(self.name, due.slot, taken)
+        self._pauses.pop(due.slot, None)
+        self._pauses.pop("", None)
+        self.why, self.stuck_ms = "", 0
+        log.info("told", way=self.name, act=due.act, message=due.message.name)
+        return True
+
+    def _receipt(self, due: Due, told: Told | None) -> dict[str, str]:
+        """Return the channel's ids for the message, or for the thread's root if this is a reply."""
+        if due.act is Act.REPLY:
+            told, _ = self._journal.letter(self.name, due.message.name)
+        return told.receipt if told is not None else {}
+
+    def _failed(
+        self, due: Due, intent: Intent, *, maybe: bool, error: NotTaken | Malformed, now_ms: int
+    ) -> None:
+        if isinstance(error, NotTaken):
+            maybe, asked_s = maybe or error.may_have_arrived, error.again_s
+            scope = due.slot if error.only_this else ""
+        else:
+            asked_s, scope = 0.0, ""
+        tried = msgspec.structs.replace(intent, may_have_arrived=maybe)
+        self._journal.intend(self.name, due.slot, tried)
+        failures = self._pauses[scope].failures if scope in self._pauses else 0
+        began_ms = self._clock.monotonic_ns() // 1_000_000
+        self._pauses[scope] = Pause(began_ms, failures + 1, asked_s)
+        self.why, self.stuck_ms = plain(str(error)), self.stuck_ms or now_ms
+        log.warning("not_told", way=self.name, act=due.act, message=due.message.name, why=self.why)
+
+
+Courier = Sender
+"""Its former name."""

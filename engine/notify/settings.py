@@ -1,0 +1,269 @@
+"""The ``[tell]`` settings: who is notified on which channel.
+
+Secrets are not part of the settings; see ``engine.notify.secrets``.
+"""
+
+import re
+from datetime import datetime, time
+from pathlib import Path
+from typing import Annotated, Literal
+from urllib.parse import urlsplit
+from zoneinfo import ZoneInfo
+
+import msgspec
+
+from engine.consensus.cluster.policy import Handover
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import tables_in
+from engine.notify.oncall_schedule import is_on, spans_of
+
+PAGING = ("pagerduty", "command", "apprise", "mail")
+"""The channels that can page someone, most reliable first. This is the default paging order."""
+CHATS = ("slack", "telegram", "discord")
+"""The channels that show one message per incident and edit it in place."""
+WAYS = ("slack", "webhook", *PAGING, "telegram", "discord", "teams")
+HANDOVER = "handover"
+"""Name for the channels of the policy's ``[handover]`` table, which paging steps cannot use."""
+Seconds = Annotated[int, msgspec.Meta(ge=30, le=7 * 86_400)]
+Words = str | tuple[str, ...]
+
+
+LOOPBACK = ("127.0.0.1", "::1", "localhost")
+
+
+def check_url(field: str, url: str) -> None:
+    """Reject a URL that is not safe to send notifications to.
+
+    Raises:
+        ValueError: The URL is neither HTTPS nor HTTP on this machine. The message omits the URL,
+            which may be a secret.
+    """
+    try:
+        parts = urlsplit(url)
+        near = parts.scheme == "http" and parts.hostname in LOOPBACK
+        good = bool(parts.hostname) and (parts.scheme == "https" or near)
+    except ValueError:
+        good = False
+    if not good:
+        raise ValueError(f"{field} must be https, or http on this machine")
+
+
+class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One step of the paging escalation: a channel, its recipients and a timeout."""
+
+    by: str
+    """The channel: pagerduty, mail, command, apprise, slack, webhook, telegram, discord or teams."""
+    to: Words = ()
+    """For mail, the recipients' addresses. For a command, extra arguments to append."""
+    wait_s: Seconds = 600
+    """Seconds to wait for an acknowledgement before the next step is also paged."""
+    when: Words = ()
+    """The on-call hours in the time zone ``zone``, such as ``mon-fri 08:00-20:00``.
+
+    Empty means always.
+    """
+
+    def __post_init__(self) -> None:
+        """Reject invalid on-call hours."""
+        spans_of(self.when)
+
+
+class Smtp(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Settings of the SMTP server for email notifications."""
+
+    server: str = "127.0.0.1:25"
+    sender: str = ""
+    """The From address. Defaults to the first recipient."""
+    user: str = ""
+    tls: Literal["starttls", "tls", "none"] = "starttls"
+    """The TLS mode. ``none`` is allowed only for a server on this machine."""
+    authority: str = ""
+    """Path of the certificate of a private certificate authority."""
+
+    def __post_init__(self) -> None:
+        """Reject an invalid server address, and unencrypted connections to other machines."""
+        host, _, port = self.server.rpartition(":")
+        if not host or not port.isdigit() or not 0 < int(port) < 1 << 16:
+            raise ValueError(f"server: {self.server!r} is none; it looks like smtp.example.com:587")
+        if self.tls == "none" and host not in LOOPBACK:
+            raise ValueError("tls: none is for a server on this machine")
+
+
+class Addresses(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Overrides of the notification services' API URLs, for a proxy or a test server."""
+
+    slack: str = "https://slack.com/api/"
+    pagerduty: str = ""
+    """URL of the PagerDuty Events API. The default depends on ``region``."""
+    pagerduty_api: str = ""
+    telegram: str = "https://api.telegram.org"
+    discord: str = "https://discord.com/api/v10"
+
+    def __post_init__(self) -> None:
+        """Reject URLs that would send a token unencrypted."""
+        for name in self.__struct_fields__:
+            if url := getattr(self, name):
+                check_url(f"addresses.{name}", url)
+
+
+class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The notification settings, from the ``[tell]`` table."""
+
+    slack: str = ""
+    """The Slack channel that gets one message per incident, edited as the incident changes."""
+    webhook: bool | str = False
+    """The URL that gets a signed webhook for every incident, or ``true`` to read the URL from a secret."""
+    mail: Words = ()
+    """The email addresses to notify when an incident needs a person."""
+    command: tuple[str, ...] = ()
+    """A program and its arguments, run without a shell.
+
+    It receives one JSON object on standard input.
+    """
+    apprise: bool = False
+    """Whether to notify the Apprise services listed in the secret ``apprise-urls``."""
+    page: str | tuple[str | Step, ...] = ()
+    """The paging steps, in escalation order."""
+    region: Literal["us", "eu"] = "us"
+    """The PagerDuty service region."""
+    acknowledged_s: Annotated[int, msgspec.Meta(ge=60, le=86_400)] = 3_600
+    """How long an acknowledgement lasts, in seconds."""
+    quiet: str = ""
+    """Quiet hours, such as ``22:00-07:00``, during which notifications about resolved incidents are postponed."""
+    zone: str = ""
+    """The time zone for quiet hours and on-call hours, such as ``Europe/London``.
+
+    Defaults to the machine's.
+    """
+    heartbeat: bool = False
+    """Whether to request the URL in the secret ``heartbeat-url`` every minute while the swarm is healthy."""
+    secrets: str = ""
+    """The directory that holds the secrets. Defaults to the user's config directory."""
+    smtp: Smtp = Smtp()
+    addresses: Addresses = Addresses()
+    public_url: str = ""
+    """The URL at which people's phones can reach ``listen``.
+
+    If set, each notification links to an incident web page.
+    """
+    listen: str = "127.0.0.1:4330"
+    """The listen address for the incident web pages.
+
+    It serves plain HTTP, so a proxy must provide TLS.
+    """
+    telegram: int | str = ""
+    """The Telegram chat that gets one message per incident, edited as the incident changes."""
+    discord: int | str = ""
+    """The id of the Discord channel that gets one message per incident, edited as the incident changes."""
+    teams: bool = False
+    """Whether to post every page to the Teams workflow in the secret ``teams-webhook-url``."""
+    discord_mention: int | str = ""
+    """The role id, ``@here`` or ``@everyone`` that a page in Discord mentions."""
+
+    def __post_init__(self) -> None:
+        """Reject invalid settings now, rather than failing when a notification is due."""
+        if isinstance(self.webhook, str):
+            check_url("webhook", self.webhook)
+        if self.command and not self.command[0].startswith("/"):
+            raise ValueError("command: write the program's absolute path")
+        if self.telegram and not re.fullmatch(r"-?[0-9]+|@\w+", str(self.telegram)):
+            raise ValueError("telegram: write the chat's id, as -1001234567890, or @channel")
+        if self.discord and not re.fullmatch(r"[0-9]+", str(self.discord)):
+            raise ValueError("discord: write the channel's id, a number: “Copy Channel ID”")
+        mention = str(self.discord_mention)
+        if mention and not re.fullmatch(r"[0-9]{1,20}|@here|@everyone", mention):
+            raise ValueError(
+                f"discord_mention: {mention!r} is no role id. "
+                "Use the number from “Copy Role ID”, @here or @everyone"
+            )
+        for step in self.steps:
+            if step.by not in WAYS:
+                raise ValueError(f"page: {step.by!r} is no way; there are {', '.join(WAYS)}")
+        missing = {step.by for step in self.steps if not self.has(step.by)}
+        if needed := missing & {"command", "webhook", "teams", *CHATS}:
+            raise ValueError(f"page names {min(needed)}, and nothing says which: add {min(needed)}")
+        if self.public_url:
+            check_url("public_url", self.public_url)
+            if set(self.public_url) & set("?#@ "):
+                raise ValueError("public_url: write no more than https://HOST/PATH")
+        host, _, port = self.listen.rpartition(":")
+        if not host or not port.isdecimal() or int(port) >= 1 << 16:
+            raise ValueError(f"listen: {self.listen!r} is no address; write 127.0.0.1:4330")
+        self.is_quiet(0)
+
+    @property
+    def steps(self) -> tuple[Step, ...]:
+        """The paging steps in order, without mail steps that have no recipient and would only add delay."""
+        named = (self.page,) if isinstance(self.page, str) else self.page
+        named = named or tuple(by for by in PAGING if self.has(by))
+        steps = (it if isinstance(it, Step) else Step(it) for it in named)
+        return tuple(it for it in steps if it.by != "mail" or it.to or self.mail)
+
+    @property
+    def skipped(self) -> int:
+        """Number of paging steps skipped because they have no recipient."""
+        named = () if isinstance(self.page, str) else self.page
+        return len(named) - len(self.steps) if named else 0
+
+    def on_duty(self, now_ms: int) -> set[int]:
+        """Return the indexes of the steps on duty at ``now_ms``, or all steps if none is."""
+        now = datetime.fromtimestamp(now_ms / 1_000, ZoneInfo(self.zone) if self.zone else None)
+        steps = self.steps
+        found = {number for number, it in enumerate(steps) if is_on(it.when, now)}
+        return found or set(range(len(steps)))
+
+    def has(self, way: str) -> bool:
+        """Check whether the channel ``way`` is configured by its own setting, outside ``page``."""
+        return bool(getattr(self, way, False))
+
+    def is_quiet(self, now_ms: int) -> bool:
+        """Check whether ``now_ms`` is within the quiet hours.
+
+        Raises:
+            ValueError: The quiet hours or the time zone are invalid.
+        """
+        try:
+            zone = ZoneInfo(self.zone) if self.zone else None
+        except (ValueError, OSError, LookupError):
+            raise ValueError(f"zone: {self.zone!r} is none; write Europe/London") from None
+        if not self.quiet:
+            return False
+        try:
+            begins, ends = (time.fromisoformat(it.strip()) for it in self.quiet.split("-"))
+        except ValueError:
+            raise ValueError(f"quiet: {self.quiet!r} are no hours; write 22:00-07:00") from None
+        # Compare local wall-clock times, so that the hours stay correct across DST changes.
+        now = datetime.fromtimestamp(now_ms / 1_000, zone).time()
+        return begins <= now < ends if begins <= ends else now >= begins or now < ends
+
+
+class Orders(msgspec.Struct, frozen=True):
+    """The configuration that the engine passes to the notifier in a file in the notifier's directory."""
+
+    tell: Tell | None = None
+    handover: Handover = Handover()
+
+    @property
+    def ways(self) -> list[str]:
+        """The names of the configured channels, as accepted by ``main.py tell --test``."""
+        tell = self.tell or Tell()
+        called = {step.by for step in tell.steps}
+        ways = [way for way in WAYS if tell.has(way) or way in called]
+        return [*ways, HANDOVER] if self.handover.command or self.handover.webhook else ways
+
+
+def read_tell(path: Path) -> Tell | None:
+    """Read the ``[tell]`` table from a TOML file, or return None if there is none.
+
+    Raises:
+        Malformed: The file or the table is invalid.
+    """
+    try:
+        found = tables_in(path).get("tell")
+        return None if found is None else msgspec.convert(found, Tell)
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
+    except msgspec.ValidationError as error:
+        raise Malformed(f"{path}: tell: {error}; see docs/telling.md for the form") from None

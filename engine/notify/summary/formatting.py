@@ -1,0 +1,336 @@
+"""Text for an incident summary: what failed, what was done and how it ended. No I/O."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+from engine.consensus.cluster.fleet_manifest import OUTSIDE
+from engine.consensus.state_machine.state import IncidentStatus
+from engine.core.types import Doer, FaultKind
+from engine.notify.summary.actions import doer
+from engine.notify.summary.builder import is_about_database
+from engine.notify.summary.impact import LEAST_PERMILLE
+from engine.notify.summary.model import Account, Alert, Called, Cause, Change, Deed, Felt
+from engine.notify.summary.phrases import BROKE, NO_LOGIN, TOLD, in_tense, listed
+from engine.telemetry.known_causes import CAUSES
+
+MOST_SAID = 2
+_MEASURED = re.compile(r"^\d+ % of (?=requests )")
+_BY_KIND = frozenset(
+    {FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS, FaultKind.UNREACHABLE, FaultKind.OVERLOADED}
+)
+"""Fault kinds that are more informative than the cause found in a log line."""
+_OPEN = {
+    IncidentStatus.CLAIMED: "Only one agent has seen it so far.",
+    IncidentStatus.HANDED_OVER: "The swarm has no repair left to try and handed it to people; it is still open.",
+    IncidentStatus.TAKEN_OVER: "People have it in hand; it is still open.",
+    IncidentStatus.OBSERVED: "The swarm knows a repair and may only observe; it is still open.",
+    IncidentStatus.AWAITING_APPROVAL: "A repair waits for an operator's yes; it is still open.",
+}
+_FROZEN = "The swarm repairs nothing while automation is frozen; it is still open."
+_UNTOUCHED = "The swarm has repaired nothing and handed it to people; it is still open."
+
+
+def sentence(text: str) -> str:
+    """Return ``text`` with its first letter in upper case."""
+    return text[:1].upper() + text[1:]
+
+
+# --- the problem ----------------------------------------------------------------------------------
+
+
+def told_by(cause: Cause) -> str:
+    """Return the cause id from the log line, or "" if the fault kind is more informative."""
+    return "" if cause.kind in _BY_KIND else cause.told
+
+
+def broke(cause: Cause, *, over: bool) -> str:
+    """Describe a cause, such as ``payments cannot log in to its database``."""
+    phrase = TOLD.get(told_by(cause), BROKE[cause.kind])
+    if is_about_database(cause):
+        phrase = NO_LOGIN
+    text = in_tense(phrase, over=over).format(cause.service)
+    return f"{text}: {cause.complaint}" if cause.complaint else text
+
+
+def what(account: Account) -> str:
+    """Describe the problem: the root cause if it is known, otherwise the symptom."""
+    over = account.is_over
+    if account.cause is not None:
+        return broke(account.cause, over=over)
+    if account.alerts:
+        return alerted(account.alerts, over=over)
+    if account.signs:
+        return account.signs[0].partition(" (usually ")[0]
+    return in_tense(f"something [is|was] wrong with {account.subject}", over=over)
+
+
+def alerted(alerts: Sequence[Alert], *, over: bool) -> str:
+    """Describe external alerts, such as ``the alert “HighErrorRate” about payments fires``."""
+    first, *more = alerts
+    others = f" and {len(more)} more" if more else ""
+    fires = in_tense(f"[{'fire' if more else 'fires'}|fired]", over=over)
+    # The alert name may contain brackets, so it must not go through ``in_tense``.
+    return f"the alert “{first.name}” about {first.service}{others} {fires}"
+
+
+def share(permille: int) -> str:
+    """Format the share of affected users, such as ``4 in 10``."""
+    if permille >= 950:
+        return "nearly everybody"
+    if permille < 10:
+        return "fewer than 1 in 100"
+    return f"{round(permille / 100)} in 10" if permille >= 95 else f"{round(permille / 10)} in 100"
+
+
+def promised(subject: str) -> str:
+    """Return the display name of the SLO's subject, or "requests" if it has no name."""
+    return "requests" if subject == OUTSIDE else subject
+
+
+def fails(subject: str, *, over: bool) -> str:
+    """Return a phrase such as ``checkout fails`` or ``requests fail``."""
+    verb = "fail" if subject == OUTSIDE else "fails"
+    return f"{promised(subject)} {'failed' if over else verb}"
+
+
+def effect(account: Account) -> str:
+    """Describe the user impact, such as ``checkout fails for 4 in 10``; "" if none is known."""
+    felt = account.felt
+    if not felt.subject or felt.is_kept:
+        return ""
+    if felt.well_since_ms and not account.is_over:
+        verb = "work" if felt.subject == OUTSIDE else "works"
+        return f"{promised(felt.subject)} {verb} again, still open"
+    how_many = f" for {share(felt.permille)}" if felt.permille >= LEAST_PERMILLE else ""
+    lasted = f"for {span(felt.lasted_ms)} " if felt.lasted_ms and account.is_over else ""
+    return f"{lasted}{fails(felt.subject, over=account.is_over)}{how_many}"
+
+
+def unmeasured(seen: str) -> str:
+    """Remove the percentages from the description of an anomaly.
+
+    The result reads like ``requests from customers to gateway fail``.
+    """
+    return _MEASURED.sub("", seen.partition(" (usually ")[0])
+
+
+def headline(account: Account) -> str:
+    """Return the incident's headline: the user impact, then the problem.
+
+    Example: ``Checkout fails for 4 in 10: payments cannot log in to its database``.
+    """
+    return sentence(": ".join(filter(None, (effect(account), what(account)))))
+
+
+def summary(account: Account, noticed: str = "") -> str:
+    """Summarize the whole incident in a few sentences: headline, response and outcome."""
+    felt = account.felt
+    kept = f"; {no_impact(felt)}" if felt.is_kept else ""
+    return f"{headline(account)}{kept}. {story(account, noticed)}"
+
+
+def no_impact(felt: Felt) -> str:
+    """Return a phrase such as ``no user impact was measured: 3 probes succeeded``."""
+    return ": ".join(filter(None, ("no user impact was measured", felt.evidence)))
+
+
+def lost(account: Account) -> str:
+    """Describe the failed user requests or the downtime, or return "" if neither was measured."""
+    felt = account.felt
+    if felt.is_kept:
+        return no_impact(felt)
+    if felt.failed:
+        of_all = f" of {about(felt.asked)}" if felt.asked else ""
+        return f"about {about(felt.failed)}{of_all} requests of users failed"
+    if felt.subject and felt.lasted_ms:
+        lasted = span(felt.lasted_ms)
+        return (
+            f"{promised(felt.subject)} failed for users for {lasted}; nobody counted their requests"
+        )
+    return ""
+
+
+def suspicion(cause: Cause, *, over: bool) -> str:
+    """Describe a suspected cause with its probability, such as ``payments crashed (41 %)``."""
+    return f"{broke(cause, over=over)} ({cause.permille / 10:.0f} %)"
+
+
+# --- actions and outcome --------------------------------------------------------------------------
+
+
+def done(account: Account) -> str:
+    """List all actions taken, in order, naming the actor unless it was the swarm."""
+    return listed(list(dict.fromkeys(_by(it) for it in account.deeds)))
+
+
+def _by(it: Deed) -> str:
+    return it.text if it.by is Doer.SWARM else f"{doer(it.by)} {it.text}"
+
+
+def story(account: Account, noticed: str = "") -> str:
+    """Describe the response to the incident and its outcome in a few sentences.
+
+    ``noticed`` is the formatted time that the swarm took to detect the incident.
+    """
+    if account.status == IncidentStatus.UNFOUNDED:
+        return "Only one agent saw it, so it was dropped."
+    own = [it for it in account.deeds if it.by is Doer.SWARM]
+    others = [it for it in account.deeds if it.by is not Doer.SWARM]
+    helped = _texts([it for it in own if it.helped])
+    in_vain = [it for it in own if it.helped is False]
+    unclear = [it for it in own if it.helped is None]
+    said = [f"“{it.text}”" for it in account.said[-MOST_SAID:]]
+    found = []
+    if account.frozen_ms and not account.is_frozen:
+        found.append(f"A freeze held the swarm back for {span(account.frozen_ms)}.")
+    if in_vain:
+        found.append(f"The swarm {_texts(in_vain)}, which did not help: {in_vain[-1].why}.")
+    if helped:
+        noticed = f"noticed it after {noticed} and " if noticed else ""
+        is_alone = not (in_vain or said or account.looked_after_by)
+        found.append(f"The swarm {noticed}{helped} {_how(account, is_alone=is_alone)}.")
+    elif unclear:
+        why = unclear[-1].why
+        doubt = f"; whether that helped is not known, as {why}" if why else ""
+        found.append(f"The swarm {_texts(unclear)}{doubt}.")
+    people = list(account.looked_after_by) if account.is_over and not helped else []
+    if people:
+        found.append(f"{sentence(listed(people))} looked after it.")
+    if others:
+        found.append(f"{sentence(listed(counted(map(_by, others))))}.")
+    if said:
+        found.append(f"People wrote: {listed(said)}.")
+    if not account.is_over:
+        found.append(_standing(account, was_tried=bool(own)))
+    else:
+        if not helped:
+            found.append(
+                _end(account, is_somebodys=bool(others or said or people), was_tried=bool(own))
+            )
+        # Report the count only after the incident, because a rising count would keep changing the
+        # notifications.
+        if account.felt.failed and not account.felt.is_kept:
+            found.append(f"{sentence(lost(account))}.")
+    return " ".join(found)
+
+
+def _how(account: Account, *, is_alone: bool) -> str:
+    """Return a phrase that names who approved or unblocked the fix, or "by itself"."""
+    if account.approved_by:
+        return f"once {account.approved_by} had approved"
+    if account.thawed_by:
+        return f"once {account.thawed_by} had let automation go on"
+    return f"by itself{', so nobody had to act' if is_alone else ''}"
+
+
+def _standing(account: Account, *, was_tried: bool) -> str:
+    """Return a sentence about the status of an open incident and who must act next."""
+    status = IncidentStatus(account.status)
+    if account.is_frozen:
+        return _FROZEN
+    if status is IncidentStatus.HANDED_OVER and not was_tried:
+        return _UNTOUCHED
+    return _OPEN.get(status, "The swarm is working on it.")
+
+
+def about(count: int) -> str:
+    """Format an estimated count, rounded to two significant digits."""
+    unit = 10 ** max(0, len(str(count)) - 2)
+    return f"{round(count / unit) * unit:,}"
+
+
+def _end(account: Account, *, is_somebodys: bool, was_tried: bool) -> str:
+    lasted_ms = account.ended_ms - account.since_ms if account.since_ms else 0
+    took = f" after {span(lasted_ms)}" if lasted_ms > 0 else ""
+    if account.ended_as:
+        return f"People ended it as {account.ended_as}{took}."
+    if is_somebodys:
+        return f"It was over{took}."
+    if account.was_handed_over:
+        return f"The swarm had handed it to people. It was over{took}."
+    if account.status == IncidentStatus.UNAIDED or was_tried:
+        return f"It ended{took} by itself or by people: nobody wrote what they did."
+    return f"It went away{took}; the swarm did nothing about it."
+
+
+def left_to_do(account: Account) -> str:
+    """Return the manual fix that may still be needed after the incident has ended.
+
+    The result is empty if an action helped, a person closed the incident, or no fix is known.
+    """
+    cause = account.cause
+    if (
+        not account.is_over
+        or account.ended_as
+        or cause is None
+        or any(it.helped for it in account.deeds)
+    ):
+        return ""
+    known = CAUSES.get(told_by(cause))
+    return sentence(known.remedy) if known is not None else ""
+
+
+def by_people(account: Account) -> list[str]:
+    """Return one sentence for each action not taken by the swarm and for each recent note."""
+    others = [it for it in account.deeds if it.by is not Doer.SWARM]
+    return [
+        *(sentence(_by(it)) for it in others),
+        *(f"People wrote: “{it.text}”" for it in account.said[-MOST_SAID:]),
+    ]
+
+
+def changed(it: Change, most: int = MOST_SAID) -> str:
+    """Describe a change, quoting at most ``most`` of its commits.
+
+    Example: ``a deployment brought another release of payments (1 → 2) with 3 commits: “4f3efd4 Use
+    less memory” …``.
+    """
+    between = it.commits
+    if between is None:
+        return it.text
+    if between.why_not:
+        return f"{it.text}; its commits are not known: {between.why_not}"
+    if not between.count:
+        return f"{it.text}, which is the same commit"
+    named = [f"“{one}”" for one in between.newest[:most]]
+    more = between.count - len(named)
+    named += [f"{more:,} more"] if more else []
+    commits = f"{between.count:,} commit{'s' if between.count > 1 else ''}"
+    return f"{it.text} {'without' if between.is_back else 'with'} {commits}: {listed(named)}"
+
+
+def called(it: Called) -> str:
+    """Describe a page or its acknowledgement.
+
+    Examples: ``called by pagerduty``, ``called ana by command``, ``ana answered by slack``.
+    """
+    way = f" by {it.way}" if it.way else ""
+    return f"{it.person} answered{way}" if it.answered else f"called {it.person}".rstrip() + way
+
+
+def counted(deeds: Iterable[str]) -> list[str]:
+    """Deduplicate action descriptions and append "twice" or "N times" to repeated ones."""
+    times = {1: "", 2: " twice"}
+    return [f"{it}{times.get(n, f' {n} times')}" for it, n in Counter(deeds).items()]
+
+
+def _texts(deeds: list[Deed]) -> str:
+    return listed(list(dict.fromkeys(it.text for it in deeds)))
+
+
+def span(ms: int) -> str:
+    """Format a duration: ``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min``, ``2 d 4 h``."""
+    seconds = max(0, ms) / 1_000
+    if seconds < 9.95:
+        return f"{seconds:.1f} s"
+    left = round(seconds)
+    for size, unit, part, smaller in (
+        (86_400, "d", 3_600, "h"),
+        (3_600, "h", 60, "min"),
+        (60, "min", 1, "s"),
+    ):
+        if left >= size:
+            rest = left % size // part
+            return f"{left // size} {unit}" + (f" {rest} {smaller}" if rest else "")
+    return f"{left} s"

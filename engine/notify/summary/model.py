@@ -1,0 +1,176 @@
+"""Data types of an incident summary. Times are Unix milliseconds, or 0 if unknown."""
+
+import msgspec
+
+from engine.core.types import Doer, FaultKind
+
+
+class Part(msgspec.Struct, frozen=True):
+    """Base class of the immutable structs that make up an incident summary."""
+
+
+class Felt(Part, frozen=True):
+    """The impact of an incident on users."""
+
+    subject: str = ""
+    """Name of the user-facing function that failed. Empty if none failed or it is unknown."""
+    permille: int = 0
+    """Share of requests, in per mille, that fail now or that failed during the outage."""
+    failed: int = 0
+    """Approximate number of failed user requests."""
+    asked: int = 0
+    """Total number of user requests, or 0 if ``permille`` was not measured by counting requests."""
+    lasted_ms: int = 0
+    is_kept: bool = False
+    """Whether measurements show that users were unaffected for the whole incident."""
+    well_since_ms: int = 0
+    """Time since which user requests succeed again, or 0 if they still fail."""
+    since_ms: int = 0
+    """Time of the first failed probe, if a probe is configured."""
+    evidence: str = ""
+    """If ``is_kept`` is set, the measurements that show no impact, such as ``3 probes succeeded``."""
+
+
+class Cause(Part, frozen=True):
+    """A suspected root cause and its evidence."""
+
+    service: str
+    kind: FaultKind
+    permille: int = 0
+    is_sure: bool = False
+    """Whether the cause is certain enough to be reported as a fact."""
+    told: str = ""
+    """The cause that a log line indicates, as an id in ``engine.telemetry.known_causes``."""
+    line: str = ""
+    """The log line that indicates or supports the cause, with placeholders for variable parts."""
+    complaint: str = ""
+    """The problem that the service's orchestrator reports."""
+    check: str = ""
+    """The failing check and its reason, such as ``health check: HTTP status 503``."""
+
+
+class Alert(Part, frozen=True):
+    """An alert from another monitoring system that relates to the incident."""
+
+    name: str
+    """The name of the alerting rule."""
+    service: str
+
+
+class Commits(Part, frozen=True):
+    """The commits by which two releases of a service differ."""
+
+    service: str
+    old: str
+    new: str
+    count: int = 0
+    newest: tuple[str, ...] = ()
+    """The newest commits, each with its subject line (untrusted text)."""
+    is_back: bool = False
+    """Whether the new release removes these commits, as in a rollback."""
+    why_not: str = ""
+    """The reason why the commits could not be determined."""
+
+
+class Beside(Part, frozen=True):
+    """Details of an incident that the engine received but that are not in the ledger."""
+
+    alerts: tuple[Alert, ...] = ()
+    lines: tuple[tuple[str, str], ...] = ()
+    """Pairs of a log template and the cause it indicates, as an id in ``known_causes``."""
+    commits: tuple[Commits, ...] = ()
+    felt: Felt | None = None
+    """The total user impact. None while the incident is open, or if no engine measured it."""
+
+
+class Deed(Part, frozen=True):
+    """An action taken during an incident."""
+
+    by: Doer
+    service: str
+    text: str
+    """Description that follows the actor's name, such as ``restarted payments``."""
+    at_ms: int = 0
+    helped: bool | None = None
+    """Whether the action helped, or None if that is not known."""
+    why: str = ""
+    """The reason for the value of ``helped``."""
+    attempt: int = 0
+    """Number of the remediation attempt in which the swarm took the action."""
+
+
+class Change(Part, frozen=True):
+    """A change made to a service shortly before the incident began."""
+
+    service: str
+    text: str
+    at_ms: int
+    is_release: bool = False
+    old: str = ""
+    """The value before the change, if there is one."""
+    new: str = ""
+    commits: Commits | None = None
+    """The commits in the release, if the settings name a git repository."""
+
+
+class Said(Part, frozen=True):
+    """A note that a person wrote about the incident."""
+
+    text: str
+    at_ms: int = 0
+
+
+CALLED = "called"
+"""The ``kind`` of a ``Told`` ledger operation that records that a person was paged."""
+
+
+class Called(Part, frozen=True):
+    """A record that a person was paged or acknowledged a page."""
+
+    at_ms: int
+    way: str
+    person: str = ""
+    answered: bool = False
+
+
+class Account(Part, frozen=True):
+    """Everything known about one incident: impact, suspected causes, actions and status."""
+
+    incident: str
+    status: str
+    subject: str
+    """The service at which the incident was first detected."""
+    is_over: bool = False
+    since_ms: int = 0
+    ended_ms: int = 0
+    felt: Felt = Felt()
+    signs: tuple[str, ...] = ()
+    """Descriptions of the anomalies that the agents detected, most certain first."""
+    alerts: tuple[Alert, ...] = ()
+    suspects: tuple[Cause, ...] = ()
+    """The suspected causes, most likely first."""
+    changes: tuple[Change, ...] = ()
+    called: tuple[Called, ...] = ()
+    deeds: tuple[Deed, ...] = ()
+    said: tuple[Said, ...] = ()
+    approved_by: str = ""
+    looked_after_by: tuple[str, ...] = ()
+    """The people who acknowledged or took over the incident, whether or not they acted."""
+    ended_as: str = ""
+    """The resolution that a person gave when closing the incident manually, if any."""
+    was_handed_over: bool = False
+    """Whether the swarm escalated the incident at any time."""
+    has_calls: bool = True
+    """Whether pages are recorded in the ledger, which requires operators to authorize the notifier."""
+    is_frozen: bool = False
+    """Whether a freeze currently prevents the swarm from fixing the incident."""
+    frozen_ms: int = 0
+    """How long a freeze delayed the fix."""
+    thawed_by: str = ""
+    """The person who lifted the freeze."""
+
+    @property
+    def cause(self) -> Cause | None:
+        """The root cause, or None if no suspect is certain enough."""
+        best = self.suspects[0] if self.suspects else None
+        return best if best is not None and best.is_sure else None

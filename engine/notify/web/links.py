@@ -1,0 +1,94 @@
+"""Signed, unguessable links to the incident web pages. No I/O.
+
+``NAME.MAC`` shows one notification. A personal link, ``NAME.UNTIL.PERSON.MAC``, also lets that
+person respond until it expires. The token is the last segment of the URL, so a proxy may serve the
+pages under any path. Changing the key revokes all links.
+"""
+
+import hmac
+from collections.abc import Callable
+from typing import NamedTuple
+
+from engine.notify.message import Message
+
+ALL = "all"
+"""Placeholder for a notification name that means all open notifications.
+
+Only personal links use it.
+"""
+_DAY_MS = 86_400_000
+PERSONAL_MS = 7 * _DAY_MS
+"""How long the personal link in a notification allows responding."""
+MOST_PERSON = 80
+MOST_LINK = 1_024
+"""Maximum length of a link's token, the last segment of the URL."""
+_MAC_BYTES = 16
+
+
+class Opened(NamedTuple):
+    """The page and permissions that a verified link grants."""
+
+    message: str
+    """The notification's name, or ``ALL`` for all open notifications."""
+    person: str = ""
+    """The person who may respond, or empty for a read-only link."""
+    until_ms: int = 0
+    """Expiry time of the permission to respond."""
+    is_late: bool = False
+    """Whether the permission to respond has expired."""
+
+
+class Links:
+    """Creator and verifier of signed links to incident web pages."""
+
+    def __init__(self, public_url: str, key: Callable[[], bytes]) -> None:
+        """Create links under ``public_url``.
+
+        ``key`` is called for each link and returns the signing key, or empty bytes if there is none.
+        """
+        self._url = public_url.rstrip("/")
+        self._key = key
+
+    def of(self, message: Message, person: str = "", now_ms: int = 0) -> str:
+        """Return the URL of a notification's page, or an empty string if links are unavailable.
+
+        With ``person``, the link allows responding for about a week from ``now_ms``. Such a link
+        changes at most once a day.
+        """
+        if not person:
+            return self._whole(message.name)
+        days = max(0, now_ms - message.since_ms) // _DAY_MS
+        until_ms = message.since_ms + days * _DAY_MS + PERSONAL_MS
+        return self.personal(message.name, person, until_ms)
+
+    def personal(self, name: str, person: str, until_ms: int) -> str:
+        """Return a link that lets ``person`` respond to the notification ``name`` until ``until_ms``."""
+        return self._whole(f"{name}.{until_ms // 1_000}.{person[:MOST_PERSON].encode().hex()}")
+
+    def read(self, link: str, now_ms: int) -> Opened | None:
+        """Verify a link's token and return what it grants, or None if it is invalid."""
+        named, _, mac = link.rpartition(".")
+        key = self._key()
+        if len(link) > MOST_LINK or not key:
+            return None
+        if not hmac.compare_digest(mac.encode(errors="replace"), _mac(key, named).encode()):
+            return None
+        name, *rest = named.split(".")
+        if not rest:
+            return Opened(name)
+        try:
+            until_ms, person = 1_000 * int(rest[0]), bytes.fromhex(rest[1]).decode()
+        except (ValueError, IndexError):
+            return None
+        if until_ms <= now_ms:
+            return Opened(name, is_late=True)
+        return Opened(name, person, until_ms)
+
+    def _whole(self, named: str) -> str:
+        key = self._key()
+        return f"{self._url}/{named}.{_mac(key, named)}" if key and self._url else ""
+
+
+def _mac(key: bytes, named: str) -> str:
+    # Use hex, because some programs drop trailing punctuation when they detect a link.
+    return hmac.digest(key, named.encode(errors="replace"), "sha256")[:_MAC_BYTES].hex()

@@ -1,0 +1,148 @@
+"""The content of each incident web page: message, user impact, pages sent and responses. No I/O."""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.notify.engine_status import Situation
+from engine.notify.message import Message
+from engine.notify.responses import Answer
+from engine.notify.summary.model import Called, Said
+from engine.notify.web.curve import Curve
+
+BEFORE_POINTS = 30
+"""Number of curve points shown from before the incident, as a baseline for comparison."""
+AFTERWARDS_MS = 180_000
+"""How long the curve continues after the resolution, to show that the recovery holds."""
+MOST_NAMED = 40
+"""Maximum number of paging events kept per web page, and also of notes. The newest are kept."""
+KEEP_EVERY_MS = 30_000
+"""Minimum time between saves for minor changes, because the curve changes constantly and each write waits for the disk."""
+
+
+class Sheet(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The data shown on one incident web page."""
+
+    message: Message
+    subject: str = ""
+    """The name of the user-facing function that the curve measures."""
+    curve: Curve = Curve()
+    called: tuple[Called, ...] = ()
+    said: tuple[Said, ...] = ()
+    known_ms: int = 0
+    """Time of the engine's last status report while the notification was current."""
+
+
+class Kept(NamedTuple):
+    """The last saved version of a page's data, and when it was saved."""
+
+    sheet: Sheet
+    at_ms: int
+
+
+class Sheets:
+    """The page data of the current notifications, with access to saved older pages through ``find``."""
+
+    def __init__(self, read: Callable[[str], bytes]) -> None:
+        """Store ``read``, which returns a notification's saved page data, or empty bytes."""
+        self._read = read
+        self._standing: dict[str, Sheet] = {}
+        self._kept: dict[str, Kept] = {}
+        self._recent = Curve()
+        self.known_ms = 0
+        """Time of the engine's last status report, or 0 before the first."""
+
+    def find(self, name: str) -> Sheet | None:
+        """Return the page data of the notification ``name``, or None if it is not stored."""
+        if name in self._standing:
+            return self._standing[name]
+        try:
+            data = self._read(name)
+            return msgspec.json.decode(data, type=Sheet) if data else None
+        except msgspec.DecodeError:
+            return None
+
+    @property
+    def open_ones(self) -> list[Sheet]:
+        """The pages of all open notifications, most urgent first."""
+        found = [it for it in self._standing.values() if not it.message.is_over]
+        return sorted(found, key=lambda it: -it.message.stage.rank)
+
+    def step(self, messages: Iterable[Message], situation: Situation, now_ms: int) -> None:
+        """Update the pages from the current notifications and the engine's status."""
+        users, standing = situation.users, dict[str, Sheet]()
+        if users is not None:
+            self._recent = self._recent.after(situation.at_ms, users.failing).last(BEFORE_POINTS)
+        for message in messages:
+            sheet = self.find(message.name)
+            if sheet is None:
+                subject = users.subject if users is not None else ""
+                sheet = Sheet(message, subject, self._recent)
+            elif users is not None and _goes_on(message, situation.at_ms):
+                sheet = replace(
+                    sheet,
+                    subject=users.subject,
+                    curve=sheet.curve.after(situation.at_ms, users.failing),
+                )
+            if message.acknowledged and message.acknowledged != sheet.message.acknowledged:
+                sheet = _answered(sheet, message.acknowledged, "", now_ms)
+            standing[message.name] = replace(sheet, message=message, known_ms=situation.at_ms)
+        # Assign last, so that the previous state is kept if reading from disk fails.
+        self._standing, self.known_ms = standing, situation.at_ms
+
+    def call(self, way: str, name: str, now_ms: int, person: str = "") -> None:
+        """Record that a page was sent on the channel ``way``, to ``person`` if known."""
+        if (sheet := self._standing.get(name)) is not None:
+            called = (*sheet.called, Called(now_ms, way, person))[-MOST_NAMED:]
+            self._standing[name] = replace(sheet, called=called)
+
+    def answer(self, answer: Answer, now_ms: int) -> None:
+        """Record a person's note or acknowledgement."""
+        sheet = self._standing.get(answer.message)
+        if sheet is None:
+            return
+        if answer.text:
+            said = (*sheet.said, Said(f"{answer.person}: {answer.text}", now_ms))[-MOST_NAMED:]
+            sheet = replace(sheet, said=said)
+        else:
+            sheet = _answered(sheet, answer.person, answer.way, now_ms)
+        self._standing[answer.message] = sheet
+
+    def due(self, now_ms: int) -> Iterator[tuple[str, bytes]]:
+        """Yield the name and encoded data of each page that should be saved now."""
+        for name in self._kept.keys() - self._standing.keys():
+            del self._kept[name]
+        for name, sheet in self._standing.items():
+            kept = self._kept.get(name)
+            if kept is None or _is_worth_writing(sheet, kept, now_ms):
+                self._kept[name] = Kept(sheet, now_ms)
+                yield name, msgspec.json.encode(sheet)
+
+
+def _answered(sheet: Sheet, person: str, way: str, now_ms: int) -> Sheet:
+    """Add an acknowledgement to a page, unless it was already received through another channel."""
+    # An acknowledgement that follows a new page counts as a new one.
+    last = sheet.called[-1] if sheet.called else Called(0, "")
+    if last.answered and last.person == person and last.at_ms >= sheet.message.since_ms:
+        return sheet
+    answered = Called(now_ms, way, person, answered=True)
+    return replace(sheet, called=(*sheet.called, answered)[-MOST_NAMED:])
+
+
+def _goes_on(message: Message, at_ms: int) -> bool:
+    return not message.ended_ms or at_ms - message.ended_ms < AFTERWARDS_MS
+
+
+def _is_worth_writing(sheet: Sheet, kept: Kept, now_ms: int) -> bool:
+    if _news(sheet) != _news(kept.sheet):
+        return True
+    is_due = now_ms - kept.at_ms >= KEEP_EVERY_MS
+    return is_due and sheet != replace(kept.sheet, known_ms=sheet.known_ms)
+
+
+def _news(sheet: Sheet) -> tuple[object, ...]:
+    """Return the fields whose changes must be saved immediately."""
+    message = sheet.message
+    return message.stage, message.keys, message.acknowledged, sheet.called, sheet.said

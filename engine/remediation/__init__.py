@@ -1,0 +1,1 @@
+"""The actuator, and the orchestrators through which it reads and changes services."""

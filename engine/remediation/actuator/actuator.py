@@ -1,0 +1,456 @@
+"""The actuator, which executes each certified action once and reports the outcome.
+
+The intent is written to disk before an action runs, and the outcome is observed afterwards. After a
+crash, an intended step is done, not done or unknown. A step that is done is reported. A step that
+is not done may be executed while its certificate is valid. An unknown outcome is reported to the
+state machine. No step is repeated without checking first.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
+from typing import Protocol
+
+import msgspec
+import structlog
+
+from engine.consensus.cluster.effective_policy import Law, founding_law
+from engine.consensus.cluster.epoch_config import amendments_of, law_of
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules
+from engine.core.clock import Clock
+from engine.core.codec import NO_DIGEST, Malformed, decode, digest_of, encode
+from engine.core.interfaces import ActionKey, Executor, Report
+from engine.core.signing import Domain, Verifier
+from engine.core.truncate import in_the_middle
+from engine.core.types import (
+    MAX_TEXT,
+    Acted,
+    Digest,
+    Duty,
+    Explained,
+    Frozen,
+    Operation,
+    OutcomeKind,
+    Policy,
+    Post,
+    Repair,
+    Signed,
+    Submission,
+    Thawed,
+    Undone,
+)
+from engine.remediation.actuator.authorization import (
+    LAPSED,
+    Conditions,
+    Order,
+    circumstance_objection,
+    operator_orders,
+    proof_objection,
+    steps_of,
+)
+from engine.remediation.actuator.journal import FreezeState, Journal, JournalEntry, Progress
+
+RETRY_S = 0.5
+"""Delay between two requests to an unreachable executor."""
+OBSERVATION_TRIES = 20
+HOLD_WITHIN_S = 2.0
+"""Timeout for submitting the reason why a step is blocked. Later requests wait meanwhile."""
+MAX_AHEAD_MS = 600_000
+"""How far an operator's clock may be ahead. It numbers freeze and unfreeze commands."""
+MAX_HELD = 64
+"""Maximum number of blocked steps for which the reported reason is remembered."""
+MAX_REFUSALS = 64
+"""Refused freezes and unfreezes that are remembered as logged."""
+SCATTERED = "its services stand at several places, and no hands reach them all"
+
+log = structlog.get_logger()
+
+
+class Reporter(Protocol):
+    """Submits the actuator's operations to consensus."""
+
+    async def submit(self, operations: Sequence[Operation]) -> int:
+        """Return the sequence number under which ``operations`` were ordered."""
+        ...
+
+
+class Actuator:
+    """The only process that makes changes to the monitored services."""
+
+    def __init__(
+        self,
+        genesis: Genesis,
+        rules: Rules,
+        manifest: Manifest,
+        verifier: Verifier,
+        journal: Journal,
+        executor: Executor,
+        reporter: Reporter,
+        clock: Clock,
+        *,
+        retry_s: float = RETRY_S,
+        place: str = "",
+    ) -> None:
+        """Store the dependencies without opening anything.
+
+        If ``place`` names a node, the actuator acts only on the services of that node.
+        """
+        self._place = place
+        self._constitutions: list[Genesis] = [genesis]
+        self._laws = [founding_law(genesis, rules, manifest)]
+        """The effective policy, fleet and catalogue of each verified epoch."""
+        self._verifier = verifier
+        self._journal = journal
+        self._executor = executor
+        self._reporter = reporter
+        self._clock = clock
+        self._one_at_a_time = asyncio.Lock()
+        self._retry_s = retry_s
+        self._last_refusal = ""
+        self._refused: deque[bytes] = deque(maxlen=MAX_REFUSALS)
+        self._held: dict[ActionKey, str] = {}
+        """For each blocked step, the reason that was reported to the state machine."""
+        self.another_fleet = asyncio.Event()
+        """Set when a new fleet takes effect, because its services may need other executors."""
+        self.retired = asyncio.Event()
+        """Set once no action is running and no further action will start."""
+        self.bound: Mapping[str, str] = {}
+        """The digest of each service's current resource binding in the settings."""
+
+    @property
+    def constitutions(self) -> Sequence[Genesis]:
+        """The genesis and every epoch configuration that this actuator has verified."""
+        return self._constitutions
+
+    @property
+    def _genesis(self) -> Genesis:
+        """The newest epoch configuration that this actuator has verified."""
+        return self._constitutions[-1]
+
+    @property
+    def _law(self) -> Law:
+        """The current effective policy."""
+        return self._laws[-1]
+
+    @property
+    def is_frozen(self) -> bool:
+        """Whether an operator has stopped all automation."""
+        return self._journal.frozen
+
+    @property
+    def freeze_state(self) -> FreezeState:
+        """The freeze state with its counter and the signed freeze."""
+        return self._journal.freeze_state
+
+    @property
+    def fleet(self) -> Manifest:
+        """The current fleet."""
+        return self._law.fleet
+
+    def begin(self, charter: Genesis) -> None:
+        """Switch to the epoch of ``charter``, which a quorum of the previous epoch has signed."""
+        assert charter.epoch == len(self._constitutions), "charters come one after another"
+        log.warning("epoch_begins", epoch=charter.epoch)
+        self._constitutions.append(charter)
+        self._laws.append(law_of(charter, self._laws[0]))
+        if self._laws[-1].fleet.watched != self._laws[-2].fleet.watched:
+            self.another_fleet.set()
+
+    async def settle(self) -> None:
+        """Finish the steps that a crash interrupted. Call this once, before the first request."""
+        async with self._one_at_a_time:
+            for entry in self._journal.unsettled():
+                await self._resume(entry)
+
+    async def retire(self) -> None:
+        """Wait for a fleet change, let the running action finish, and start no further actions."""
+        await self.another_fleet.wait()
+        await self._one_at_a_time.acquire()
+        self.retired.set()
+
+    async def obey(self, raw: bytes) -> None:
+        """Execute an encoded ``Order`` if its certificate is valid and nothing blocks it."""
+        try:
+            order = decode(raw, Order)
+        except Malformed as error:
+            log.warning("order_malformed", why=str(error))
+            return
+        async with self._one_at_a_time:
+            await self._obey(order)
+
+    def _places_of(self, order: Order) -> set[str]:
+        """Return the nodes of the services that ``order`` acts on."""
+        specs = (self._law.fleet.spec(it.service) for it in order.certificate.plan.actions)
+        return {spec.place if spec is not None else "" for spec in specs}
+
+    async def _obey(self, order: Order) -> None:
+        places = self._places_of(order)
+        is_scattered = len(places) > 1
+        # If the plan spans several nodes, the actuator on the engine's node responds for all.
+        if self._place != ("" if is_scattered else places.pop()):
+            return
+        steps = steps_of(order)
+        entries = [self._journal.entry(key) for key, _ in steps]
+        if all(entry is not None and entry.progress is Progress.REPORTED for entry in entries):
+            return
+        law = self._law_for(order)
+        objection = proof_objection(
+            order, self._constitutions, law.fleet, self._verifier, law.catalogue
+        )
+        if objection:
+            self._refuse("order_refused", objection)
+            return
+        if is_scattered:
+            # A local binding with the name of a remote service is a different service or is
+            # outdated.
+            self._refuse("order_refused", SCATTERED)
+            await self._hold(steps[0][0], SCATTERED)
+            return
+        for key, action in steps:
+            entry = self._journal.entry(key)
+            report = await (self._resume(entry) if entry else self._begin(key, action, order))
+            if report is None or report.outcome is not OutcomeKind.DONE:
+                return
+
+    async def _begin(self, key: ActionKey, action: Repair, order: Order) -> Report | None:
+        """Execute a step for the first time. Return None if the step is currently blocked."""
+        conditions = self._conditions(order)
+        objection = self._objection_now(order, conditions) or self._unbound(action)
+        if objection:
+            self._refuse("order_not_now", objection)
+            await self._hold(key, objection)
+            return None
+        self._journal.intend(key, order, conditions.now_ms, self._clock.monotonic_ns())
+        return await self._finish(key, await self._perform(key, action))
+
+    async def _resume(self, entry: JournalEntry) -> Report:
+        """Resume a step that was started earlier."""
+        if entry.report is not None:
+            if entry.progress is Progress.FINISHED:
+                await self._report(entry.key, entry.report)
+            return entry.report
+        action = dict(steps_of(entry.order))[entry.key]
+        report = await self._observe(entry.key, action)
+        if report.outcome is OutcomeKind.NOT_DONE and self._may_still(entry):
+            report = await self._perform(entry.key, action)
+        return await self._finish(entry.key, report)
+
+    def _may_still(self, entry: JournalEntry) -> bool:
+        """Check whether a step that was started but is known not to be done may run now."""
+        # The step already counted against the rate limit when its intent was recorded.
+        conditions = msgspec.structs.replace(self._conditions(entry.order), recent_actions=0)
+        return not self._objection_now(entry.order, conditions)
+
+    def _law_for(self, order: Order) -> Law:
+        """Return the effective policy of the epoch of ``order``, or the current one if unknown."""
+        epoch = order.certificate.body.epoch
+        return self._laws[epoch] if 0 <= epoch < len(self._laws) else self._law
+
+    def _objection_now(self, order: Order, conditions: Conditions) -> str:
+        mode = self._law.mode(order.certificate.plan)
+        if mode is Policy.AUTO and order.certificate.body.approval != NO_DIGEST:
+            # The state machine required approval because this fix was new for the service. An
+            # approved plan has a longer lifetime.
+            mode = Policy.ASK
+        return circumstance_objection(order, self._law.rules, conditions, mode)
+
+    def _unbound(self, action: Repair) -> str:
+        """Return an error if the service's binding differs from the one that operators applied.
+
+        Return an empty string if the bindings match.
+        """
+        spec = self._law.fleet.spec(action.service)
+        pinned = spec.bound if spec is not None else ""
+        if pinned and self.bound.get(action.service, "") != pinned:
+            return f"the settings bind {action.service} to something else than was ordered"
+        return ""
+
+    def _conditions(self, order: Order) -> Conditions:
+        by_operator = bool(order.undo_orders) and operator_orders(
+            order, self._constitutions, self._verifier
+        )
+        return self._journal.conditions(order, self._clock.unix_ms(), by_operator=by_operator)
+
+    def _refuse(self, event: str, why: str) -> None:
+        """Log a refusal once, although agents resend a request until its outcome is reported."""
+        if why != self._last_refusal:
+            self._last_refusal = why
+            log.warning(event, why=why)
+
+    async def _hold(self, key: ActionKey, why: str) -> None:
+        """Record in the ledger why a step is blocked.
+
+        Each reason is recorded once, because agents resend requests. Expiry does not replace an
+        earlier reason, which explains more.
+        """
+        said = self._held.get(key)
+        if said == why or (said and why == LAPSED) or self._law.fold == 1:
+            return
+        try:
+            # Without a quorum the submission never completes, but actions that are already
+            # certified must still be able to run.
+            async with asyncio.timeout(HOLD_WITHIN_S):
+                await self._reporter.submit([_explained(key, why)])
+        except TimeoutError:
+            return
+        self._held[key] = why
+        while len(self._held) > MAX_HELD:
+            del self._held[next(iter(self._held))]
+
+    async def _perform(self, key: ActionKey, action: Repair) -> Report:
+        log.info("acting", certificate=key.certificate.hex()[:12], step=key.step, undo=key.undo)
+        try:
+            return await self._executor.perform(key, action)
+        except OSError as error:
+            log.warning("executor_unreachable", why=str(error))
+            return await self._observe(key, action)
+
+    async def _observe(self, key: ActionKey, action: Repair) -> Report:
+        for _ in range(OBSERVATION_TRIES):
+            try:
+                return await self._executor.observe(key, action)
+            except OSError as error:
+                log.warning("executor_unreachable", why=str(error))
+                await asyncio.sleep(self._retry_s)
+        return Report(OutcomeKind.UNKNOWN, reason="the executor cannot be reached")
+
+    async def _finish(self, key: ActionKey, report: Report) -> Report:
+        self._journal.finish(key, report, self._clock.monotonic_ns())
+        log.info("acted", step=key.step, outcome=str(report.outcome), why=report.reason)
+        await self._report(key, report)
+        return report
+
+    async def _report(self, key: ActionKey, report: Report) -> None:
+        certificate = Digest(key.certificate)
+        operation: Operation
+        if key.undo:
+            operation = Undone(certificate, key.step, report.outcome)
+        else:
+            operation = Acted(certificate, key.step, report.outcome, report.generation)
+        operations: list[Operation] = [operation]
+        if report.reason and report.outcome is not OutcomeKind.DONE and self._law.fold > 1:
+            # The reason goes first, so that the events that the report causes include it.
+            operations.insert(0, _explained(key, report.reason))
+        await self._reporter.submit(operations)
+        self._journal.reported(key)
+
+    # --- Freeze: needs one operator's signature and no quorum -------------------------------------
+
+    def freeze_or_thaw(self, raw: bytes) -> str:
+        """Apply an operator's signed ``Frozen`` or ``Thawed`` command.
+
+        Returns:
+            ``frozen`` or ``thawed``, or ``refused: ...`` with the reason.
+        """
+        return self._switch(raw, self._apply_command)
+
+    def catch_up(self, raw: bytes) -> str:
+        """Apply the newest freeze or unfreeze of the ledger, which may be from an earlier epoch.
+
+        Returns the same as ``freeze_or_thaw``.
+        """
+        return self._switch(raw, self._apply_missed)
+
+    def adopt_freeze(self, raw: bytes) -> str:
+        """Apply a freeze that a peer passes on, if it is newer than the last freeze or unfreeze here.
+
+        An operator or a node may have signed it. Returns the same as ``freeze_or_thaw``.
+        """
+        return self._switch(raw, self._apply_adopted)
+
+    def _switch(self, raw: bytes, apply: Callable[[Signed, Submission], None]) -> str:
+        """Call ``apply``, which raises ``Malformed`` to refuse, and log the change or the refusal."""
+        before = self._journal.freeze_state
+        try:
+            signed = decode(raw, Signed)
+            submission = decode(signed.payload, Submission)
+            apply(signed, submission)
+        except Malformed as error:
+            # Peers and the engine repeat a command, so each refusal is logged once.
+            if (refused := digest_of("refused", raw, str(error).encode())) not in self._refused:
+                self._refused.append(refused)
+                log.warning("freeze_command_refused", why=str(error), frozen=before.frozen)
+            return f"refused: {error}"
+        after = self._journal.freeze_state
+        answer = "frozen" if after.frozen else "thawed"
+        if after != before:
+            log.warning(answer, by=submission.author)
+        return answer
+
+    def _apply_command(self, signed: Signed, submission: Submission) -> None:
+        self._require_operator(signed, submission, self._genesis.epoch)
+        match submission.operations:
+            case (Frozen(),):
+                self._freeze(signed, submission)
+            case (Thawed(),):
+                # The ledger keeps every unfreeze, so a replayed one must have no effect.
+                if submission.epoch != self._genesis.epoch:
+                    raise Malformed("of another epoch")
+                self._unfreeze(submission)
+            case _:
+                raise Malformed("neither a freeze nor a thaw")
+
+    def _apply_missed(self, signed: Signed, submission: Submission) -> None:
+        match submission.operations:
+            case (Frozen(),):
+                # A freeze is fail-safe, so it holds even if its operator was revoked later.
+                self._require_operator(signed, submission, self._known_epoch(submission))
+                self._freeze(signed, submission)
+            case (Thawed(),):
+                # A revoked key could sign for an old epoch at any time, so it unfreezes nothing.
+                self._require_operator(signed, submission, self._genesis.epoch)
+                state = self._journal.freeze_state
+                if state.frozen or submission.counter > state.counter:
+                    self._unfreeze(submission)
+            case _:
+                raise Malformed("neither a freeze nor a thaw")
+
+    def _apply_adopted(self, signed: Signed, submission: Submission) -> None:
+        if [type(it) for it in submission.operations] != [Frozen]:
+            raise Malformed("a node can pass on a freeze, but not an unfreeze")
+        node = amendments_of(self._genesis).posts.get(submission.author)
+        if node is not None and node.post is Post.HANDS:
+            self._require_signature(signed, submission, node.public_key)
+        else:
+            self._require_operator(signed, submission, self._genesis.epoch)
+        # With a capped counter, a freeze from the far future would return after every unfreeze.
+        if submission.counter > self._latest_counter():
+            raise Malformed(f"the clock of {submission.author} is more than ten minutes ahead")
+        if submission.counter > self._journal.freeze_state.counter:
+            self._freeze(signed, submission)
+
+    def _known_epoch(self, submission: Submission) -> int:
+        return min(max(submission.epoch, 0), self._genesis.epoch)
+
+    def _require_operator(self, signed: Signed, submission: Submission, epoch: int) -> None:
+        key = self._constitutions[epoch].operators.get(submission.author)
+        self._require_signature(signed, submission, key)
+        if not self._laws[epoch].lets(submission.author, Duty.RESPOND):
+            raise Malformed("it takes another duty than this operator has")
+
+    def _require_signature(self, signed: Signed, submission: Submission, key: bytes | None) -> None:
+        if key is None or submission.cluster != self._genesis.cluster:
+            raise Malformed("not signed by an operator of this cluster")
+        if not self._verifier.verify(key, Domain.SUBMISSION, signed.payload, signed.signature):
+            raise Malformed("the signature does not verify")
+
+    def _latest_counter(self) -> int:
+        """Return the highest counter that is accepted, so that no freeze outranks every later unfreeze."""
+        return self._clock.unix_ms() + MAX_AHEAD_MS
+
+    def _freeze(self, signed: Signed, submission: Submission) -> None:
+        counter = min(submission.counter, self._latest_counter())
+        if not self._journal.freeze(counter, digest_of("freeze", signed.payload), encode(signed)):
+            raise Malformed("obeyed and thawed before; freeze anew")
+
+    def _unfreeze(self, submission: Submission) -> None:
+        if submission.counter > self._latest_counter():
+            raise Malformed("your clock is ahead of the actuator's; set it, and thaw anew")
+        if not self._journal.thaw(submission.counter):
+            raise Malformed("older than the last word")
+
+
+def _explained(key: ActionKey, why: str) -> Explained:
+    return Explained(Digest(key.certificate), key.step, in_the_middle(why, MAX_TEXT), key.undo)

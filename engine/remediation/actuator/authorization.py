@@ -1,0 +1,194 @@
+"""Requests to the actuator and the checks that authorize them. No I/O, telemetry or clock.
+
+The actuator trusts no sender. It checks the quorum's signatures, the plan against the catalogue,
+the expiry time, the freeze and its own rate limit. For an undo, it also checks the signed requests
+that trigger it.
+"""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.catalogues import NEWEST, Catalogue
+from engine.consensus.cluster.certificate import certificate_digest, objection_to
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules
+from engine.core.codec import NO_DIGEST, Malformed, decode
+from engine.core.interfaces import ActionKey
+from engine.core.signing import Domain, Verifier
+from engine.core.types import (
+    AuthorId,
+    Certificate,
+    Policy,
+    Repair,
+    Signed,
+    Submission,
+    UndoRequested,
+    Worse,
+)
+
+LAPSED = "its time is over"
+"""The reason given when a plan has expired."""
+
+
+class Order(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A certificate to execute, or to undo if ``undo_orders`` authorize an undo."""
+
+    certificate: Certificate
+    undo_orders: tuple[bytes, ...] = ()
+    """Encoded ``Signed`` submissions: ``Worse`` from f+1 agents, or one operator's request."""
+
+
+class Conditions(msgspec.Struct, frozen=True):
+    """The facts from the actuator's own clock and journal against which a request is checked."""
+
+    now_ms: int
+    frozen: bool = False
+    recent_actions: int = 0
+    """Number of actions executed in the last ten minutes."""
+    begun_ms: int | None = None
+    """Start time of the latest step of this certificate's plan, or None if no step has started."""
+    undo_begun: bool = False
+    """Whether a step of this certificate's undo has started."""
+    newest_attempt: int = 0
+    """The highest attempt number of this incident that was fully or partly executed."""
+    changed_since: bool = False
+    """Whether a later request has changed a service that this undo would change."""
+    by_operator: bool = False
+    """Whether an operator requested this undo."""
+
+
+def steps_of(order: Order) -> list[tuple[ActionKey, Repair]]:
+    """Return the steps that execute ``order``, in sequence."""
+    undo = bool(order.undo_orders)
+    plan = order.certificate.plan
+    digest = certificate_digest(order.certificate.body)
+    actions = plan.undo if undo else plan.actions
+    return [(ActionKey(digest, step, undo), action) for step, action in enumerate(actions)]
+
+
+def proof_objection(
+    order: Order,
+    constitutions: Sequence[Genesis],
+    manifest: Manifest,
+    verifier: Verifier,
+    catalogue: Catalogue = NEWEST,
+) -> str:
+    """Return why ``order`` is not authorized, or an empty string if it is.
+
+    ``constitutions`` holds the configurations of all epochs that the actuator has verified. Only
+    the newest epoch can authorize new actions, but actions of older epochs can still be undone.
+    ``manifest`` and ``catalogue`` belong to the epoch that the request names.
+    """
+    newest, epoch = constitutions[-1], order.certificate.body.epoch
+    older = 0 <= epoch < newest.epoch and bool(order.undo_orders)
+    genesis = constitutions[epoch] if older else newest
+    reason = objection_to(order.certificate, genesis, verifier)
+    if reason:
+        return f"the certificate {reason}"
+    reason = action_catalogue.objection_to(order.certificate.plan, manifest, catalogue)
+    if reason:
+        return f"the plan {reason}"
+    if order.undo_orders:
+        return _undo_objection(order, constitutions, verifier)
+    return ""
+
+
+def circumstance_objection(
+    order: Order, rules: Rules, conditions: Conditions, mode: Policy | None = None
+) -> str:
+    """Return why an authorized request may not run now, or an empty string if it may.
+
+    This is checked again right before execution. ``mode`` overrides the automation mode that the
+    policy gives for the plan's risk.
+    """
+    if conditions.frozen:
+        return "automation is frozen"
+    most = rules.limits.actions_per_ten_minutes
+    if conditions.recent_actions >= most:
+        return f"too many actions in ten minutes: the policy allows {most}"
+    if order.undo_orders:
+        return _undo_is_untimely(rules, conditions)
+    body = order.certificate.body
+    if conditions.undo_begun:
+        return "it is being undone, or was"
+    if body.attempt < conditions.newest_attempt:
+        return "a later attempt of this incident was carried out"
+    if conditions.now_ms >= body.not_after_ms:
+        return LAPSED
+    mode = mode or rules.automation.mode(order.certificate.plan.risk)
+    if mode is Policy.OBSERVE:
+        return "policy lets the swarm only observe at this risk"
+    if mode is Policy.ASK and body.approval == NO_DIGEST:
+        return "policy asks for an operator's approval, and it names none"
+    if body.not_after_ms > conditions.now_ms + rules.spans.of(mode):
+        return "it ends later than policy lets a plan live"
+    return ""
+
+
+def _undo_is_untimely(rules: Rules, conditions: Conditions) -> str:
+    if conditions.begun_ms is None:
+        return "nothing of it was carried out, so there is nothing to undo"
+    if conditions.changed_since:
+        return "something newer was done to the same service"
+    # f faulty agents could hold back one honest agent's statement and add their own much later.
+    if not conditions.by_operator and conditions.now_ms > conditions.begun_ms + rules.spans.undo_ms:
+        return "agents may fire an undo only soon after the action; an operator still can"
+    return ""
+
+
+def operator_orders(order: Order, constitutions: Sequence[Genesis], verifier: Verifier) -> bool:
+    """Check whether one of the undo requests has a valid signature of an operator."""
+    operators = constitutions[-1].operators
+    return any(author in operators for author in _undo_voices(order, constitutions, verifier))
+
+
+def _undo_objection(order: Order, constitutions: Sequence[Genesis], verifier: Verifier) -> str:
+    genesis = constitutions[-1]
+    voices = _undo_voices(order, constitutions, verifier)
+    agents = voices - genesis.operators.keys()
+    if agents != voices or len(agents) > genesis.f:
+        return ""
+    return f"{len(agents)} agents say that it got worse; {genesis.f + 1} must, or an operator"
+
+
+def _undo_voices(
+    order: Order, constitutions: Sequence[Genesis], verifier: Verifier
+) -> set[AuthorId]:
+    """Return the authors of the valid undo requests for exactly this certificate.
+
+    A signature counts only if its author had that key in the request's epoch and still has it.
+    """
+    genesis = constitutions[-1]
+    keys, agents = genesis.author_keys(), genesis.agent_keys()
+    body = order.certificate.body
+    voices: set[AuthorId] = set()
+    for raw in order.undo_orders[: genesis.n + len(genesis.operators)]:
+        try:
+            signed = decode(raw, Signed)
+            submission = decode(signed.payload, Submission)
+        except Malformed:
+            continue
+        author, key = submission.author, keys.get(submission.author)
+        known = 0 <= submission.epoch < len(constitutions)
+        ours = submission.cluster == genesis.cluster and known
+        ours = ours and constitutions[submission.epoch].author_keys().get(author) == key
+        if (
+            key is None
+            or not ours
+            or not verifier.verify(key, Domain.SUBMISSION, signed.payload, signed.signature)
+        ):
+            continue
+        for operation in submission.operations:
+            match operation:
+                case Worse() if author in agents:
+                    fits = (operation.incident, operation.attempt) == (body.incident, body.attempt)
+                case UndoRequested() if author in genesis.operators:
+                    fits = (operation.incident, operation.plan) == (body.incident, body.plan)
+                case _:
+                    fits = False
+            if fits:
+                voices.add(author)
+    return voices

@@ -1,0 +1,269 @@
+"""An ``engine.core.interfaces.Executor`` for AWS: ECS, Lambda, Auto Scaling and SSM.
+
+It uses the same certificates, preconditions and journal as the other executors. Where AWS has a
+suitable field (a task's stop reason, a command's comment), the request carries the action's key, so
+AWS can show after a crash whether the action was done. The other requests set a desired state and
+are idempotent.
+"""
+
+import asyncio
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar, assert_never
+
+from engine.core.aws.bindings import (
+    NO_GENERATION,
+    AutoScalingGroup,
+    Binding,
+    EcsService,
+    LambdaAlias,
+    Run,
+    SsmDocument,
+    fencing_number,
+    newest_task,
+    outdated_instances,
+)
+from engine.core.aws.clients import AWS_ERRORS, Client, code_of
+from engine.core.aws.instances import Runs
+from engine.core.interfaces import ActionKey, Report
+from engine.core.types import Action, Deploy, Generation, OutcomeKind, RestartService, RollBack
+
+REPLACED_WITHIN_S = 120.0
+"""Fargate needs half a minute to a minute for a new task."""
+LOOK_EVERY_S = 1.0
+"""Each poll makes two requests. ECS allows an account twenty per second."""
+T = TypeVar("T")
+
+
+class AwsExecutor:
+    """Executes actions on the AWS resources that ``bindings`` maps the services to."""
+
+    def __init__(
+        self,
+        bindings: Mapping[str, Binding],
+        client: Callable[[str], Client],
+        look_every_s: float = LOOK_EVERY_S,
+    ) -> None:
+        """Use ``client`` to create AWS clients on first use."""
+        self._bindings = bindings
+        self._runs = Runs(client)
+        self._look_every_s = look_every_s
+
+    async def perform(self, key: ActionKey, action: Action) -> Report:
+        """Execute ``action`` if its precondition still holds. Idempotent for each ``key``.
+
+        Raises:
+            OSError: AWS is unreachable or denies the request. The outcome is unknown.
+        """
+        binding = self._bindings.get(action.service)
+        if binding is None:
+            return Report(OutcomeKind.NOT_DONE, None, "the service is bound to nothing on AWS")
+        known = await self.observe(key, action)
+        if known.outcome is not OutcomeKind.NOT_DONE:
+            return known
+        run = await self._call(self._runs.live, binding)
+        if not isinstance(action, Deploy) and not _is_meant(run, action.generation, binding):
+            live = None if run is None else run.generation
+            return Report(OutcomeKind.NOT_DONE, live, "another run is live")
+        match action:
+            case RestartService():
+                done = await self._call(self._restart, binding, run, key)
+            case RollBack() | Deploy():
+                done = await self._call(self._release, binding, action.to_release)
+            case _:
+                assert_never(action)
+        if not done:
+            return Report(OutcomeKind.NOT_DONE, None, "this resource has no such action")
+        return await self._settled(key, action, binding)
+
+    async def observe(self, key: ActionKey, action: Action) -> Report:
+        """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown.
+
+        Raises:
+            OSError: AWS is unreachable or denies the request. The outcome is unknown.
+        """
+        binding = self._bindings.get(action.service)
+        if binding is None:
+            return Report(OutcomeKind.NOT_DONE, None, "the service is bound to nothing on AWS")
+        report = await self._call(self._observed, binding, key, action)
+        if report.outcome is OutcomeKind.DONE and _is_replaced(binding, action):
+            # A stopped instance may live for another 30 s, so wait until its replacement is up.
+            return await self._settled(key, action, binding)
+        return report
+
+    async def _settled(self, key: ActionKey, action: Action, binding: Binding) -> Report:
+        """Wait until a new process instance or the target release is live, and report it."""
+        try:
+            async with asyncio.timeout(REPLACED_WITHIN_S):
+                while True:
+                    report = await self._call(self._came, binding, key, action)
+                    if report is not None:
+                        return report
+                    await asyncio.sleep(self._look_every_s)
+        except TimeoutError:
+            return Report(OutcomeKind.UNKNOWN, None, "no new run in time")
+
+    async def _call(self, work: Callable[..., T], *args: object) -> T:
+        """Run blocking ``work`` in a thread and convert AWS errors to ``OSError``."""
+        try:
+            return await asyncio.to_thread(work, *args)
+        except AWS_ERRORS as error:
+            raise ConnectionError(f"AWS: {code_of(error)}") from None
+
+    # --- Observing outcomes (runs in a thread) ----------------------------------------------------
+
+    def _came(self, binding: Binding, key: ActionKey, action: Action) -> Report | None:
+        """Return the action's report once the resulting process instance is live, else None."""
+        if isinstance(binding, SsmDocument):
+            report = self._command_report(binding, key)
+            return report if report.outcome is OutcomeKind.DONE else None
+        if isinstance(binding, EcsService):
+            run = newest_task(self._runs.tasks(binding, "RUNNING"))
+        else:
+            run = self._runs.live(binding)
+        if run is None or not run.alive:
+            return None
+        if isinstance(action, RestartService):
+            there = run.generation.pid != action.generation.pid
+        else:
+            there = _is_live(run, action.to_release)
+        return Report(OutcomeKind.DONE, run.generation) if there else None
+
+    def _observed(self, binding: Binding, key: ActionKey, action: Action) -> Report:
+        run = self._runs.live(binding)
+        live = None if run is None else run.generation
+        if isinstance(action, RollBack | Deploy):
+            there = run is not None and _is_live(run, action.to_release)
+            return Report(OutcomeKind.DONE if there else OutcomeKind.NOT_DONE, live)
+        match binding:
+            case EcsService(cluster):
+                meant = action.generation.pid
+                arns = self._runs.task_arns(binding, "STOPPED")
+                ended = self._runs.described(
+                    cluster, [arn for arn in arns if fencing_number(arn) == meant]
+                )
+                done = any(mark(key) in task.get("stoppedReason", "") for task in ended)
+            case SsmDocument():
+                return self._command_report(binding, key)
+            case AutoScalingGroup():
+                # A terminated instance leaves its group, and only the actuator may terminate it.
+                done = live is not None and live.pid != action.generation.pid
+            case LambdaAlias():
+                done = False
+            case _:
+                assert_never(binding)
+        return Report(OutcomeKind.DONE if done else OutcomeKind.NOT_DONE, live)
+
+    def _command_report(self, binding: SsmDocument, key: ActionKey) -> Report:
+        command = self._command(binding, key)
+        if command is None:
+            return Report(OutcomeKind.NOT_DONE)
+        if command["Status"] == "Success":
+            return Report(OutcomeKind.DONE, NO_GENERATION)
+        ended = command["Status"] not in {"Pending", "InProgress"}
+        return Report(
+            OutcomeKind.UNKNOWN, None, "the command failed" if ended else "the command runs"
+        )
+
+    def _command(self, binding: SsmDocument, key: ActionKey) -> Mapping[str, Any] | None:
+        pages = (
+            self._runs.client("ssm")
+            .get_paginator("list_commands")
+            .paginate(
+                InstanceId=binding.instance,
+                Filters=[{"key": "DocumentName", "value": binding.document}],
+            )
+        )
+        for page in pages:
+            for command in page["Commands"]:
+                if command.get("Comment") == mark(key):
+                    return dict(command)
+        return None
+
+    # --- Making changes (runs in a thread) --------------------------------------------------------
+
+    def _restart(self, binding: Binding, run: Run | None, key: ActionKey) -> bool:
+        match binding:
+            case EcsService(cluster):
+                if run is not None:
+                    self._runs.client("ecs").stop_task(
+                        cluster=cluster, task=run.id, reason=mark(key)
+                    )
+                return run is not None
+            case AutoScalingGroup():
+                if run is not None and not run.is_ending:
+                    self._end_instance(run.id)
+                return run is not None
+            case SsmDocument():
+                self._runs.client("ssm").send_command(
+                    InstanceIds=[binding.instance],
+                    DocumentName=binding.document,
+                    Parameters=binding.parameters,
+                    Comment=mark(key),
+                )
+                return True
+            case LambdaAlias():
+                return False
+            case _:
+                assert_never(binding)
+
+    def _release(self, binding: Binding, release: str) -> bool:
+        match binding:
+            case EcsService(cluster, service):
+                self._runs.client("ecs").update_service(
+                    cluster=cluster, service=service, taskDefinition=release
+                )
+                return True
+            case LambdaAlias(function, alias):
+                self._runs.client("lambda").update_alias(
+                    FunctionName=function,
+                    Name=alias,
+                    FunctionVersion=release,
+                    # Without this, another version would keep its share of the traffic.
+                    RoutingConfig={"AdditionalVersionWeights": {}},
+                )
+                return True
+            case AutoScalingGroup(group, template):
+                self._runs.client("autoscaling").update_auto_scaling_group(
+                    AutoScalingGroupName=group,
+                    LaunchTemplate={"LaunchTemplateName": template, "Version": release},
+                )
+                for instance in outdated_instances(self._runs.group(binding), release):
+                    self._end_instance(instance)
+                return True
+            case SsmDocument():
+                return False
+            case _:
+                assert_never(binding)
+
+    def _end_instance(self, instance: str) -> None:
+        """Have Auto Scaling replace an instance."""
+        self._runs.client("autoscaling").terminate_instance_in_auto_scaling_group(
+            InstanceId=instance, ShouldDecrementDesiredCapacity=False
+        )
+
+
+def mark(key: ActionKey) -> str:
+    """Return the text that identifies an action in AWS.
+
+    It contains the certificate and the step, and has at most 100 characters.
+    """
+    return f"incident-commander {key.certificate.hex()[:40]} {key.step}{' undo' * key.undo}"
+
+
+def _is_replaced(binding: Binding, action: Action) -> bool:
+    """Check whether ``action`` stops a process instance that AWS then replaces."""
+    return isinstance(action, RestartService) and isinstance(binding, EcsService | AutoScalingGroup)
+
+
+def _is_live(run: Run, release: str) -> bool:
+    """Check whether ``release`` serves all traffic."""
+    return run.generation.release == release and run.takes_all
+
+
+def _is_meant(run: Run | None, meant: Generation, binding: Binding) -> bool:
+    """Check whether the live process instance is the one in the action's precondition."""
+    if isinstance(binding, SsmDocument):
+        return True  # An SSM document is not tied to a process instance.
+    if isinstance(binding, LambdaAlias):
+        return run is not None and run.generation.release == meant.release
+    return run is not None and run.generation == meant

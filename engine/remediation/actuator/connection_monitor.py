@@ -1,0 +1,215 @@
+"""Counting of the connections that are waiting for a response from each service.
+
+Without request metrics, this shows which service is blocking the others. Only services in this
+machine's own network namespace are visible.
+"""
+
+import asyncio
+import os
+import socket
+import time
+from collections.abc import Callable, Container, Iterator
+from pathlib import Path
+
+import structlog
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import ServiceStatus, ToldStatus
+from engine.core.process.halted import is_stopped, tree_of
+from engine.core.types import ServiceName
+from engine.remediation.actuator.kernel_sockets import (
+    Tcp,
+    Unix,
+    ask_tcp,
+    ask_unix,
+    is_last,
+    tcp_in,
+    unanswered,
+    unix_in,
+    who_waits,
+)
+
+__all__ = ["Unanswered"]
+
+LOOK_EVERY_S = 2.0
+REST_TIMES = 50
+"""The pause after a poll is this multiple of the poll's CPU time. That limits polling to 2 % of a CPU, however many connections the machine has."""
+SELDOM_S = 10.0
+"""A longer poll interval is reported in the status, because a hang may be detected late."""
+HELD_S = 10.0
+"""How often to rescan which sockets belong to which service."""
+MAX_PROCESSES, MAX_FILES = 32, 1_024
+"""Limits per service. Listening sockets are opened early, by a service's first processes."""
+PART_BYTES = 1 << 17
+MAX_PARTS = 1_024
+"""Limit on the parts of a kernel response, which is about 80,000 connections."""
+WITHIN_S = 1.0
+_SOCK_DIAG = 4
+"""``NETLINK_SOCK_DIAG``."""
+
+log = structlog.get_logger()
+
+
+class Unanswered:
+    """Polls the connections of all services that ``status`` returns."""
+
+    def __init__(self, status: Callable[[], ToldStatus], proc: Path = Path("/proc")) -> None:
+        self._status = status
+        self._proc = proc
+        self._count: dict[str, int] = {}
+        self._untaken: frozenset[int] = frozenset()
+        """Listening sockets that had unaccepted connections at the last poll."""
+        self._halted: frozenset[str] = frozenset()
+        self._workers: dict[str, tuple[int, ...]] = {}
+        """Each service's processes that have no children."""
+        self._waits_for: dict[str, set[str]] = {}
+        self._held: dict[int, str] = {}
+        """The service that owns each socket, by inode."""
+        self._looked_s = float("-inf")
+        self._processes: dict[str, int] = {}
+        self.rest_s = LOOK_EVERY_S
+        """The pause after the latest poll."""
+        self._is_cut = False
+        """Whether the kernel's response was truncated."""
+
+    @property
+    def status(self) -> ToldStatus:
+        """The fleet status with the connection data added."""
+        told = self._status()
+        services = tuple(map(self._with_waiting, told.services))
+        return replace(told, services=services, partly=self._partly())
+
+    def _partly(self) -> str:
+        """Return a note if the connection data is delayed or incomplete, else an empty string."""
+        late = f"looked at every {self.rest_s:.0f} s only" if self.rest_s > SELDOM_S else ""
+        left_out = "not all of them read" if self._is_cut else ""
+        why = " and ".join(filter(None, (late, left_out)))
+        return f"this machine has so many connections that they are {why}" if why else ""
+
+    def _with_waiting(self, told: ServiceStatus) -> ServiceStatus:
+        found = (
+            self._count.get(told.name, 0),
+            # Check again, because the service may have resumed and agents restart suspended
+            # services.
+            told.name in self._halted and self._is_halted(told.name),
+            tuple(map(ServiceName, sorted(self._waits_for.get(told.name, ())))),
+        )
+        if not any(found):
+            return told
+        return replace(told, unanswered=found[0], halted=found[1], waits_for=found[2])
+
+    async def run(self) -> None:
+        """Poll until cancelled. Errors are only logged, because remediation does not depend on this."""
+        known = ""
+        while True:
+            why = ""
+            try:
+                await asyncio.to_thread(self.look)
+            except Exception as error:
+                self._forget()
+                why = repr(error)
+                if why != known:
+                    log.warning("connections_unknown", why=why)
+            known = why
+            await asyncio.sleep(self.rest_s)
+
+    def _forget(self) -> None:
+        """Discard the results of earlier polls."""
+        self._count, self._untaken = {}, frozenset()
+        self._halted, self._waits_for = frozenset(), {}
+
+    def look(self) -> None:
+        """Count the waiting connections once.
+
+        Raises:
+            OSError: The kernel request failed or timed out.
+        """
+        began_s = time.thread_time()
+        try:
+            self._look()
+        finally:
+            self.rest_s = max(LOOK_EVERY_S, REST_TIMES * (time.thread_time() - began_s))
+
+    def _look(self) -> None:
+        processes = {str(it.name): it.process for it in self._status().services if it.process > 1}
+        now_s = time.monotonic()
+        # Connections are short-lived, so rescan their owners whenever some are waiting.
+        if processes != self._processes or self._count or now_s - self._looked_s >= HELD_S:
+            self._processes, self._looked_s = processes, now_s
+            trees = {
+                it: list(tree_of(pid, self._proc, MAX_PROCESSES)) for it, pid in processes.items()
+            }
+            self._workers = {
+                it: tuple(pid for pid, has_started in tree if not has_started)
+                for it, tree in trees.items()
+            }
+            self._held = {
+                inode: service
+                for service, tree in trees.items()
+                for pid, _ in tree
+                for inode in _sockets_of(pid, self._proc)
+            }
+        tcp, self._is_cut = _tcp(self._held)
+        count = unanswered(tcp, self._held)
+        untaken = {it.inode: it.waiting for it in _unix() if it.waiting}
+        untaken |= {it.inode: it.untaken for it in tcp if it.untaken}
+        stuck = untaken.keys() & self._untaken & self._held.keys()
+        for inode in stuck:
+            service = self._held[inode]
+            count[service] = count.get(service, 0) + untaken[inode]
+        self._waits_for = who_waits(tcp, self._held, {self._held[it] for it in stuck})
+        self._count, self._untaken = count, frozenset(untaken)
+        self._halted = frozenset(filter(self._is_halted, processes))
+
+    def _is_halted(self, service: str) -> bool:
+        """Check whether a signal has suspended all worker processes of a service.
+
+        Parent processes are ignored because they only wait for their children.
+        """
+        workers = self._workers.get(service, ())
+        return bool(workers) and all(is_stopped(it, self._proc) for it in workers)
+
+
+def _tcp(held: Container[int] | None = None) -> tuple[list[Tcp], bool]:
+    """Return the TCP sockets relevant to the inodes ``held``, and whether the list is truncated."""
+    found: list[Tcp] = []
+    is_cut = False
+    for family in (socket.AF_INET, socket.AF_INET6):
+        part = b""
+        for part in _told(ask_tcp(family)):
+            found += tcp_in(part, socket.AF_INET, held)
+        is_cut |= not is_last(part)
+    return found, is_cut
+
+
+def _unix() -> Iterator[Unix]:
+    for part in _told(ask_unix(socket.AF_UNIX)):
+        yield from unix_in(part)
+
+
+def _told(request: bytes) -> Iterator[bytes]:
+    """Send ``request`` to the kernel and yield the parts of the response."""
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel:
+        kernel.settimeout(WITHIN_S)
+        kernel.send(request)
+        for _ in range(MAX_PARTS):
+            part = kernel.recv(PART_BYTES)
+            yield part
+            if is_last(part):
+                return
+
+
+def _sockets_of(pid: int, proc: Path) -> Iterator[int]:
+    """Yield the inodes of the sockets that a process has open."""
+    folder = proc / str(pid) / "fd"
+    try:
+        names = os.listdir(folder)[:MAX_FILES]  # noqa: PTH208 -- names alone, and many
+    except OSError:
+        return  # The process has exited or belongs to another user.
+    for name in names:
+        try:
+            kind, _, inode = os.readlink(folder / name).partition(":[")  # noqa: PTH115
+        except OSError:
+            continue
+        if kind == "socket":
+            yield int(inode.rstrip("]"))

@@ -1,0 +1,101 @@
+"""Executor for a fleet whose orchestrator accepts repair requests on a Unix socket.
+
+Each connection carries one line of JSON as the request and one as the response. A token
+authenticates the actuator. It is not valid for the orchestrator's other sockets.
+"""
+
+import asyncio
+from enum import StrEnum
+from pathlib import Path
+
+import msgspec
+
+from engine.core.interfaces import ActionKey, Report
+from engine.core.types import Repair
+
+MAX_LINE_BYTES = 64 * 1024
+"""Longest request or answer on a socket of the orchestrator."""
+PERFORM_WITHIN_S = 30.0
+"""A restart may take 10 s to stop the old process and 10 s for the new one to respond."""
+OBSERVE_WITHIN_S = 5.0
+
+
+class Verb(StrEnum):
+    """The type of a request to the orchestrator."""
+
+    PERFORM = "perform"
+    OBSERVE = "observe"
+
+
+class RepairRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A request line from the actuator."""
+
+    token: str
+    verb: Verb
+    key: ActionKey
+    action: Repair
+
+
+class RepairAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A response line from the orchestrator: a report, or the reason for a refusal."""
+
+    report: Report | None = None
+    refused: str = ""
+
+
+class FleetExecutor:
+    """An ``engine.core.interfaces.Executor`` for the demo fleet."""
+
+    def __init__(self, socket: Path, token_file: Path) -> None:
+        """Send requests to ``socket``, authenticated with the token in ``token_file``."""
+        self._socket = socket
+        self._token_file = token_file
+
+    async def perform(self, key: ActionKey, action: Repair) -> Report:
+        """Execute ``action`` if its precondition still holds. Idempotent for each ``key``.
+
+        Raises:
+            OSError: The orchestrator is unreachable or refuses the request. The outcome is unknown.
+        """
+        return await self._ask(Verb.PERFORM, key, action, PERFORM_WITHIN_S)
+
+    async def observe(self, key: ActionKey, action: Repair) -> Report:
+        """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown.
+
+        Raises:
+            OSError: The orchestrator is unreachable or refuses the request. The outcome is unknown.
+        """
+        return await self._ask(Verb.OBSERVE, key, action, OBSERVE_WITHIN_S)
+
+    async def _ask(self, verb: Verb, key: ActionKey, action: Repair, within_s: float) -> Report:
+        token = self._token_file.read_text().strip()
+        request = RepairRequest(token, verb, key, action)
+        async with asyncio.timeout(within_s):
+            line = await exchange(self._socket, msgspec.json.encode(request))
+        try:
+            answer = msgspec.json.decode(line, type=RepairAnswer)
+        except msgspec.DecodeError as error:
+            raise ConnectionError(f"{self._socket}: not an answer: {error}") from None
+        if answer.report is None:
+            raise PermissionError(f"{self._socket}: refused: {answer.refused}")
+        return answer.report
+
+
+async def exchange(socket: Path, request: bytes) -> bytes:
+    """Send one request line to a Unix socket and return the response line.
+
+    Raises:
+        OSError: Nothing listens on the socket, or the connection broke before a full line arrived.
+    """
+    reader, writer = await asyncio.open_unix_connection(str(socket), limit=MAX_LINE_BYTES)
+    try:
+        writer.write(request + b"\n")
+        await writer.drain()
+        line = await reader.readline()
+    except ValueError:
+        raise ConnectionError(f"{socket}: an answer over {MAX_LINE_BYTES} bytes") from None
+    finally:
+        writer.close()
+    if not line.endswith(b"\n"):
+        raise ConnectionError(f"{socket}: closed before it answered")
+    return line

@@ -1,0 +1,95 @@
+"""The actuator's socket for signed freeze and unfreeze commands. It needs no quorum or bus.
+
+It is a Unix socket with mode 0600. Each connection carries one request: the encoded ``Signed``
+submission in hexadecimal, followed by a newline. The reply is one line of text. Remote clients use
+``engine.remediation.actuator.freeze_tcp``.
+"""
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager
+from pathlib import Path
+
+from engine.core.process.socket_file import Attend, call_socket, serve_socket
+
+MAX_LINE_BYTES = 16_384
+PATIENCE_S = 5.0
+MAX_CALLERS = 16
+"""Maximum concurrent connections per machine. Further clients are asked to retry."""
+
+Attendant = Attend
+
+
+def attendant(
+    obey: Callable[[bytes], str],
+    say: Callable[[bytes, str], bytes] = lambda _, answer: answer.encode(),
+    most: int = MAX_CALLERS,
+) -> Attendant:
+    """Return a connection handler that passes each request to ``obey``.
+
+    It serves at most ``most`` concurrent connections per machine, so that one machine cannot lock
+    out the others. ``say`` encodes the reply to a request.
+    """
+    callers: Counter[str] = Counter()
+
+    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        # Clients of a Unix socket are all local and have no peer name.
+        peer = writer.get_extra_info("peername")
+        machine = str(peer[0]) if peer else ""
+        callers[machine] += 1
+        try:
+            request = b""
+            if callers[machine] > most:
+                answer = "refused: too many at the door; try again"
+            elif (heard := await _request(reader)) is None:
+                answer = "refused: not a line of hexadecimal"
+            else:
+                request, answer = heard, obey(heard)
+            writer.write(say(request, answer) + b"\n")
+        except OSError:
+            pass  # The client disconnected. A complete request was still applied.
+        finally:
+            callers[machine] -= 1
+            if not callers[machine]:
+                del callers[machine]
+            writer.close()
+
+    return attend
+
+
+def serve_freeze_socket(
+    path: Path, obey: Callable[[bytes], str]
+) -> AbstractAsyncContextManager[None]:
+    """Serve the Unix socket ``path``, replying to each request with the result of ``obey``."""
+    return serve_socket(path, attendant(obey), MAX_LINE_BYTES, shared=True)
+
+
+async def _request(reader: asyncio.StreamReader) -> bytes | None:
+    """Read a client's request. Return None on a timeout or if the line is not hexadecimal."""
+    try:
+        async with asyncio.timeout(PATIENCE_S):
+            line = await reader.readuntil(b"\n")
+        return bytes.fromhex(line.decode("ascii").strip())
+    except (ValueError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+        return None
+
+
+async def knock(path: Path, signed: bytes) -> str:
+    """Send an encoded ``Signed`` freeze or unfreeze to the socket ``path`` and return the reply.
+
+    Raises:
+        OSError: Nothing listens on the socket.
+    """
+    async with asyncio.timeout(PATIENCE_S):
+        reader, writer = await call_socket(path)
+        try:
+            writer.write(signed.hex().encode() + b"\n")
+            await writer.drain()
+            return (await reader.readline()).decode().strip()
+        finally:
+            writer.close()
+
+
+open_door = serve_freeze_socket
+"""Its former name."""

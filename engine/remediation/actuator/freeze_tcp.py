@@ -1,0 +1,77 @@
+"""The actuator's TCP port for freeze and unfreeze commands from other machines.
+
+The protocol is that of the Unix socket, with signatures in place of file mode 0600. Only commands
+signed by an operator are applied. The actuator signs each reply together with its request, so the
+client can verify who replied ``frozen``. The journal (``engine.remediation.actuator.journal``) prevents a
+freeze from the ledger from being replayed after an unfreeze. No quorum, bus or engine is needed.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager
+
+from engine.core.codec import digest_of
+from engine.core.signing import Domain, Signer, Verifier
+from engine.remediation.actuator.freeze_socket import MAX_LINE_BYTES, PATIENCE_S, attendant
+from engine.remediation.actuator.socket_reply import read_answer
+
+__all__ = ["MOST_OF_ONE_MACHINE", "knock_far", "serve_freeze_port"]
+
+Address = tuple[str, int]
+MOST_OF_ONE_MACHINE = 4
+"""Concurrent connections per machine, so that an agent cannot lock out an operator."""
+
+
+@asynccontextmanager
+async def serve_freeze_port(
+    at: Address, obey: Callable[[bytes], str], signer: Signer
+) -> AsyncGenerator[None]:
+    """Serve the address ``at``, replying to each request with the signed result of ``obey``."""
+
+    def say(request: bytes, answer: str) -> bytes:
+        signature = signer.sign(Domain.ANSWER, _answered(request, answer))
+        return f"{signature.hex()} {answer}".encode()
+
+    server = await asyncio.start_server(
+        attendant(obey, say, MOST_OF_ONE_MACHINE), *at, limit=MAX_LINE_BYTES
+    )
+    async with server:
+        yield
+
+
+async def knock_far(at: Address, signed: bytes, public_key: bytes, verifier: Verifier) -> str:
+    """Send an encoded ``Signed`` freeze or unfreeze to a remote actuator and return the reply.
+
+    Raises:
+        OSError: The connection failed, or the reply is not signed with ``public_key``.
+        TimeoutError: No reply arrived.
+    """
+    async with asyncio.timeout(PATIENCE_S):
+        reader, writer = await asyncio.open_connection(*at, limit=MAX_LINE_BYTES)
+        try:
+            writer.write(signed.hex().encode() + b"\n")
+            await writer.drain()
+            line = (await reader.readline()).decode(errors="replace").strip()
+        except ValueError:
+            line = ""
+        finally:
+            writer.close()
+    signature, _, answer = line.partition(" ")
+    try:
+        proof = bytes.fromhex(signature)
+    except ValueError:
+        proof = b""
+    # A refusal that was sent before the request was read is signed over an empty request.
+    for request in (signed, b""):
+        proven = verifier.verify(public_key, Domain.ANSWER, _answered(request, answer), proof)
+        if proven and (request or read_answer(answer).refused):
+            return answer
+    raise ConnectionError("who answers at the actuator's door cannot prove to be the actuator")
+
+
+def _answered(request: bytes, answer: str) -> bytes:
+    return digest_of("answer", request, answer.encode())
+
+
+open_far_door = serve_freeze_port
+"""Its former name."""

@@ -1,0 +1,288 @@
+"""The actuator's journal, which stores each step's intent and outcome, and the freeze state.
+
+The intent is written before the action runs and the outcome after it. SQLite runs with
+synchronous=FULL, so a write survives a SIGKILL once the call has returned.
+"""
+
+import sqlite3
+from collections import deque
+from contextlib import suppress
+from enum import StrEnum
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import msgspec
+import structlog
+
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.core.codec import Malformed, decode, encode
+from engine.core.interfaces import ActionKey, Report
+from engine.core.io.sqlite_files import disk_error_message, is_disk_error
+from engine.core.types import Generation, OutcomeKind
+from engine.remediation.actuator.authorization import Conditions, Order, steps_of
+
+TEN_MINUTES_MS = 600_000
+MAX_STEPS = 10_000
+"""Number of recent steps to keep. Older steps are long finished and are no longer undone."""
+MAX_COUNTER = (1 << 63) - 1
+"""The largest integer that SQLite can store."""
+MAX_UNSAVED_FREEZES = 64
+"""Freezes that are remembered as applied while the journal cannot be written."""
+
+log = structlog.get_logger()
+
+
+class Progress(StrEnum):
+    """The recorded progress of a step."""
+
+    INTENDED = "intended"
+    """The action may or may not have started."""
+    FINISHED = "finished"
+    """The outcome is known, or it is certain that it cannot be determined."""
+    REPORTED = "reported"
+    """The outcome is in the ledger."""
+
+
+class JournalEntry(msgspec.Struct, frozen=True):
+    """A step that the actuator has started."""
+
+    key: ActionKey
+    order: Order
+    progress: Progress
+    report: Report | None
+    intended_ms: int
+
+
+class FreezeState(NamedTuple):
+    """Whether the actuator is frozen, and by which command."""
+
+    frozen: bool
+    counter: int
+    """The highest counter of all freezes and unfreezes that were applied."""
+    signed: bytes
+    """The signed freeze that is active; empty if there is none, or an older release stored it."""
+
+
+_SCHEMA = """
+CREATE TABLE IF NOT EXISTS steps (
+    certificate BLOB NOT NULL, step INTEGER NOT NULL, undo INTEGER NOT NULL,
+    incident TEXT NOT NULL, attempt INTEGER NOT NULL, service TEXT NOT NULL,
+    "order" BLOB NOT NULL, progress TEXT NOT NULL,
+    outcome TEXT, generation BLOB, reason TEXT,
+    intended_ms INTEGER NOT NULL, intended_ns INTEGER NOT NULL, finished_ns INTEGER,
+    PRIMARY KEY (certificate, step, undo)
+) STRICT;
+CREATE TABLE IF NOT EXISTS freeze (
+    id INTEGER PRIMARY KEY CHECK (id = 1), frozen INTEGER NOT NULL, counter INTEGER NOT NULL
+) STRICT;
+INSERT OR IGNORE INTO freeze VALUES (1, 0, 0);
+CREATE TABLE IF NOT EXISTS freezes (word BLOB PRIMARY KEY) STRICT;
+CREATE TABLE IF NOT EXISTS signed_freeze (id INTEGER PRIMARY KEY CHECK (id = 1), signed BLOB NOT NULL) STRICT;
+"""
+_COLUMNS = 'certificate, step, undo, "order", progress, outcome, generation, reason, intended_ms'
+
+
+class Journal:
+    """Persistent record of the actuator's intended, finished and reported steps and its freeze state."""
+
+    def __init__(self, path: Path) -> None:
+        """Open the journal at ``path``, creating it if necessary.
+
+        Raises:
+            Malformed: The file is not a journal.
+        """
+        try:
+            self._db = sqlite3.connect(path, isolation_level=None)
+            self._db.execute("PRAGMA journal_mode=WAL")
+            self._db.execute("PRAGMA synchronous=FULL")
+            self._db.executescript(_SCHEMA)
+        except sqlite3.DatabaseError as error:
+            if is_disk_error(error):
+                raise Malformed(disk_error_message(path, error)) from None
+            raise Malformed(f"{path}: no journal: {error}; restore it from a backup") from None
+        self._unsaved: FreezeState | None = None
+        self._unsaved_words: deque[bytes] = deque(maxlen=MAX_UNSAVED_FREEZES)
+
+    def close(self) -> None:
+        """Close the file."""
+        self._db.close()
+
+    # --- steps ----------------------------------------------------------------------------------
+
+    def intend(self, key: ActionKey, order: Order, now_ms: int, now_ns: int) -> None:
+        """Record, before anything happens, that the step is about to be carried out."""
+        body = order.certificate.body
+        service = dict(steps_of(order))[key].service
+        self._db.execute(
+            "INSERT INTO steps (certificate, step, undo, incident, attempt, service,"
+            ' "order", progress, intended_ms, intended_ns) VALUES (?,?,?,?,?,?,?,?,?,?)',
+            (
+                *_row(key),
+                *(body.incident, body.attempt, service),
+                *(encode(order), Progress.INTENDED, now_ms, now_ns),
+            ),
+        )
+        self._db.execute(
+            "DELETE FROM steps WHERE rowid <= (SELECT MAX(rowid) FROM steps) - ? AND progress = ?",
+            (MAX_STEPS, Progress.REPORTED),
+        )
+
+    def finish(self, key: ActionKey, report: Report, now_ns: int) -> None:
+        """Record the outcome of the step."""
+        generation = None if report.generation is None else encode(report.generation)
+        self._db.execute(
+            "UPDATE steps SET progress=?, outcome=?, generation=?, reason=?, finished_ns=?"
+            " WHERE certificate=? AND step=? AND undo=?",
+            (Progress.FINISHED, report.outcome, generation, report.reason, now_ns, *_row(key)),
+        )
+
+    def reported(self, key: ActionKey) -> None:
+        """Record that the outcome is in the ledger."""
+        self._db.execute(
+            "UPDATE steps SET progress=? WHERE certificate=? AND step=? AND undo=?",
+            (Progress.REPORTED, *_row(key)),
+        )
+
+    def entry(self, key: ActionKey) -> JournalEntry | None:
+        """Return the entry of a step, or None if the step was never started."""
+        found = self._db.execute(
+            f"SELECT {_COLUMNS} FROM steps WHERE certificate=? AND step=? AND undo=?",  # noqa: S608
+            _row(key),
+        ).fetchone()
+        return None if found is None else _entry(found)
+
+    def unsettled(self) -> list[JournalEntry]:
+        """Return the steps whose outcome is not in the ledger yet, oldest first."""
+        rows = self._db.execute(
+            f"SELECT {_COLUMNS} FROM steps WHERE progress != ? ORDER BY rowid",  # noqa: S608
+            (Progress.REPORTED,),
+        ).fetchall()
+        return [_entry(row) for row in rows]
+
+    def intended_since(self, since_ms: int) -> int:
+        """Count the steps started at or after ``since_ms`` (Unix ms), except those not done."""
+        (count,) = self._db.execute(
+            "SELECT COUNT(*) FROM steps WHERE intended_ms >= ? AND outcome IS NOT ?",
+            (since_ms, OutcomeKind.NOT_DONE),
+        ).fetchone()
+        return int(count)
+
+    def conditions(self, order: Order, now_ms: int, *, by_operator: bool = False) -> Conditions:
+        """Return the recorded facts that decide whether a step of ``order`` may start now."""
+        body = order.certificate.body
+        name = certificate_digest(body)
+        newest, begun_ms = self._one(
+            "SELECT MAX(rowid), MAX(intended_ms) FROM steps WHERE certificate=? AND undo=0", name
+        )
+        services = sorted({action.service for _, action in steps_of(order)})
+        marks = ",".join("?" * len(services))
+        (changes,) = self._one(
+            f"SELECT COUNT(*) FROM steps WHERE certificate!=? AND rowid>? AND service IN ({marks})",  # noqa: S608
+            *(name, newest or 0, *services),
+        )
+        (undo_steps,) = self._one("SELECT COUNT(*) FROM steps WHERE certificate=? AND undo=1", name)
+        (attempt,) = self._one(
+            "SELECT MAX(attempt) FROM steps WHERE incident=? AND undo=0", body.incident
+        )
+        return Conditions(
+            now_ms=now_ms,
+            frozen=self.frozen,
+            recent_actions=self.intended_since(now_ms - TEN_MINUTES_MS),
+            begun_ms=begun_ms,
+            undo_begun=bool(undo_steps),
+            newest_attempt=attempt or 0,
+            changed_since=bool(changes),
+            by_operator=by_operator,
+        )
+
+    def _one(self, query: str, *values: object) -> Any:  # noqa: ANN401 -- as SQLite has it
+        return self._db.execute(query, values).fetchone()
+
+    # --- freeze ---------------------------------------------------------------------------------
+
+    @property
+    def frozen(self) -> bool:
+        """Whether an operator has stopped all automation."""
+        return self.freeze_state.frozen
+
+    @property
+    def freeze_state(self) -> FreezeState:
+        """The freeze state to publish to other nodes. Reading it retries storing an unsaved freeze."""
+        with suppress(sqlite3.OperationalError):
+            self._save_freeze()
+        if self._unsaved is not None:
+            return self._unsaved
+        frozen, counter, signed = self._one(
+            "SELECT frozen, counter, (SELECT signed FROM signed_freeze) FROM freeze"
+        )
+        return FreezeState(bool(frozen), counter, signed if frozen and signed else b"")
+
+    def freeze(self, counter: int, word: bytes, signed: bytes = b"") -> bool:
+        """Freeze automation. A new command, identified by ``word``, always takes effect.
+
+        Return False and change nothing if the same command was applied before and an unfreeze
+        followed. The ledger keeps every freeze, so this prevents replays. A freeze also takes
+        effect if the disk fails. It is then kept in memory until it can be stored.
+        """
+        if not self.frozen and self._one("SELECT 1 FROM freezes WHERE word=?", word):
+            return False
+        before = self.freeze_state
+        if before.frozen and counter <= before.counter:
+            signed = before.signed
+        self._unsaved = FreezeState(True, max(before.counter, min(counter, MAX_COUNTER)), signed)
+        self._unsaved_words.append(word)
+        try:
+            self._save_freeze()
+        except sqlite3.OperationalError as error:
+            log.error("freeze_not_stored", why=str(error))
+        return True
+
+    def _save_freeze(self) -> None:
+        if self._unsaved is None:
+            return
+        with self._db:
+            self._db.execute("BEGIN IMMEDIATE")
+            self._db.execute(
+                "INSERT OR REPLACE INTO signed_freeze VALUES (1, ?)", (self._unsaved.signed,)
+            )
+            self._db.execute("UPDATE freeze SET frozen=1, counter=?", (self._unsaved.counter,))
+            words = [(word,) for word in self._unsaved_words]
+            self._db.executemany("INSERT OR IGNORE INTO freezes VALUES (?)", words)
+        self._unsaved = None
+        self._unsaved_words.clear()
+
+    def thaw(self, counter: int) -> bool:
+        """Unfreeze. Return False and change nothing if ``counter`` is not newer than the last one.
+
+        Counters are Unix milliseconds, which gives the commands of all operators a single order.
+
+        Raises:
+            sqlite3.Error: The write failed, and the actuator stays frozen.
+        """
+        self._save_freeze()
+        changed = self._db.execute(
+            "UPDATE freeze SET frozen=0, counter=? WHERE counter < ?",
+            (min(counter, MAX_COUNTER), min(counter, MAX_COUNTER)),
+        )
+        return changed.rowcount == 1
+
+
+def _row(key: ActionKey) -> tuple[bytes, int, int]:
+    return key.certificate, key.step, int(key.undo)
+
+
+def _entry(
+    row: tuple[bytes, int, int, bytes, str, str | None, bytes | None, str, int],
+) -> JournalEntry:
+    certificate, step, undo, order, progress, outcome, generation, reason, intended_ms = row
+    report = None
+    if outcome is not None:
+        run = None if generation is None else decode(generation, Generation)
+        report = Report(OutcomeKind(outcome), run, reason or "")
+    return JournalEntry(
+        ActionKey(certificate, step, bool(undo)),
+        decode(order, Order),
+        Progress(progress),
+        report,
+        intended_ms,
+    )

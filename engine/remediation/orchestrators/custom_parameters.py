@@ -1,0 +1,190 @@
+"""User-defined runtime parameters of a service, with their values and commands. No I/O.
+
+A parameter is configured under the service's resource, whichever orchestrator runs it.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Annotated
+
+import msgspec
+
+from engine.consensus.cluster.runtime_parameters import MAX_VALUES, Dial
+from engine.core.types import Knob
+from engine.remediation.orchestrators.status_parsing import is_release
+
+__all__ = [
+    "MAX_OWN_DIALS",
+    "TURNED",
+    "Argv",
+    "OwnDial",
+    "Seconds",
+    "Stood",
+    "Turnable",
+    "after",
+    "check_commands",
+    "dial_in",
+    "replicas_dial",
+    "value_in",
+]
+
+TURNED = tuple(it for it in Knob if it is not Knob.INSTANCE)
+"""The parameters that users can define. Replica removal is excluded, because settings cannot name the failing replica in advance."""
+VALUE = "{value}"
+"""The placeholder for the new value in the ``turn`` command."""
+FULL = "full"
+MAX_OWN_DIALS = 8
+"""Maximum number of user-defined parameters per service."""
+Argv = Annotated[tuple[str, ...], msgspec.Meta(min_length=1, max_length=64)]
+Seconds = Annotated[float, msgspec.Meta(gt=0, le=3_600)]
+
+
+def check_commands(commands: Mapping[str, Sequence[str]]) -> None:
+    """Validate commands, given by field name, as far as possible without reading any file.
+
+    Raises:
+        ValueError: A command is invalid. The message gives the fix.
+    """
+    for field, argv in commands.items():
+        if argv and not argv[0].startswith("/"):
+            raise ValueError(f"{field} begins with {argv[0]!r}; write its absolute path")
+        if any("\0" in word for word in argv):
+            raise ValueError(f"{field} has a zero byte; remove it")
+
+
+class OwnDial(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A user-defined runtime parameter. Each command is an argument list and runs without a shell."""
+
+    knob: Knob
+    """The kind of parameter, one of ``TURNED``."""
+    read: Argv
+    """Prints the current value, followed by ``full`` if the limit that it sets is used up."""
+    turn: Argv
+    """Sets the value that is substituted for ``{value}``."""
+    values: tuple[str | int, ...] = ()
+    """The allowed values, starting with the normal one. A fix moves one step along the list. A ``settings`` parameter has none, because it reverts to an earlier value."""
+    caller: str = ""
+    """For a ``route`` parameter, the caller whose route it controls."""
+    within_s: Seconds = 10.0
+    """How long a new value may take to become active."""
+
+    def __post_init__(self) -> None:
+        """Validate the parameter as far as possible without reading any file."""
+        check_commands(self.commands)
+        if not any(VALUE in word for word in self.turn[1:]):
+            raise ValueError(f'turn has no "{VALUE}"; write it where the value goes')
+        if self.knob not in TURNED:
+            raise ValueError(f"knob is {self.knob}; it is one of {', '.join(TURNED)}")
+        if (self.knob is Knob.ROUTE) != bool(self.caller):
+            raise ValueError('caller belongs to knob = "route", and to nothing else')
+        self._check_values()
+
+    def _check_values(self) -> None:
+        if self.knob is Knob.SETTINGS:
+            if self.values:
+                raise ValueError("settings have no values: they go back to what was live before")
+            return
+        if len(set(self.steps)) != len(self.steps) or not 2 <= len(self.steps) <= MAX_VALUES:
+            raise ValueError(f"values are 2 to {MAX_VALUES}, from the usual one on, each once")
+        for value in self.steps:
+            if not is_release(value):
+                raise ValueError(f"value {value!r} could be taken for something else; rename it")
+
+    @property
+    def title(self) -> str:
+        """The display name, such as ``admitted`` or ``route of front``."""
+        return f"{self.knob} of {self.caller}" if self.caller else str(self.knob)
+
+    @property
+    def commands(self) -> dict[str, tuple[str, ...]]:
+        """Both commands, by field name."""
+        return {"read": self.read, "turn": self.turn}
+
+    @property
+    def steps(self) -> tuple[str, ...]:
+        """The allowed values as strings."""
+        return tuple(map(str, self.values))
+
+    def argv_for(self, value: str) -> tuple[str, ...]:
+        """Return the command that sets ``value``."""
+        return tuple(word.replace(VALUE, value) for word in self.turn)
+
+    def allows(self, value: str, stood: "Sequence[Stood]") -> bool:
+        """Check whether ``value`` is a configured value or one that the parameter had before."""
+        known = value in self.steps or any(it.value == value for it in stood)
+        return known and is_release(value)
+
+
+class Turnable(msgspec.Struct, frozen=True, kw_only=True):
+    """Base class for bindings, which can all have user-defined runtime parameters."""
+
+    dial: tuple[OwnDial, ...] = ()
+
+    def own_dial(self, knob: Knob, about: str) -> OwnDial | None:
+        """Return the user-defined parameter of this kind, or None."""
+        return next((it for it in self.dial if (it.knob, it.caller) == (knob, about)), None)
+
+
+class Stood(msgspec.Struct, frozen=True):
+    """A value that a runtime parameter was seen to have."""
+
+    value: str
+    since_ms: int
+    """When the value was first seen, in Unix milliseconds. It is 0 for the initial value."""
+
+
+def after(stood: Sequence[Stood], value: str, now_ms: int) -> tuple[Stood, ...]:
+    """Return the history of values after reading ``value``, newest last."""
+    if stood and stood[-1].value == value:
+        return tuple(stood)
+    return (*stood, Stood(value, now_ms if stood else 0))[-MAX_VALUES:]
+
+
+def value_in(printed: str) -> tuple[str, bool]:
+    """Parse the output of ``read``. Return the value and whether its limit is used up.
+
+    Raises:
+        ValueError: The output is not a valid value.
+    """
+    words = printed.split()
+    if not words or len(words) > 2 or words[1:] not in ([], [FULL]):
+        raise ValueError(f"it prints {len(words)} words, and should print the value alone")
+    if not is_release(words[0]):
+        raise ValueError("what it prints could be taken for something else than a value")
+    return words[0], len(words) == 2
+
+
+def dial_in(own: OwnDial, stood: Sequence[Stood], *, is_full: bool) -> Dial:
+    """Return a parameter's current value and the values to which a fix may set it."""
+    now = stood[-1]
+    return Dial(
+        own.knob,
+        now.value,
+        _earlier(stood) if own.knob is Knob.SETTINGS else _next(own.steps, now.value),
+        about=own.caller,
+        since_ms=now.since_ms,
+        is_full=is_full,
+    )
+
+
+def _next(steps: Sequence[str], now: str) -> tuple[str, ...]:
+    """Return the next allowed value, or none if the current value is last or not in the list."""
+    at = steps.index(now) + 1 if now in steps else len(steps)
+    return tuple(steps[at : at + 1])
+
+
+def _earlier(stood: Sequence[Stood]) -> tuple[str, ...]:
+    """Return the values from before the current one first appeared, newest first.
+
+    After a revert, the second-newest value is the bad one. Going "back" to it would apply it again,
+    so it is left out.
+    """
+    values = [it.value for it in stood]
+    return tuple(dict.fromkeys(reversed(values[: values.index(values[-1])])))
+
+
+def replicas_dial(replicas: int, most: int) -> tuple[Dial, ...]:
+    """Return the replica count as a parameter that may grow by one, up to ``most``."""
+    if not most or not replicas:
+        return ()  # Scaling is disabled, or the service was scaled to zero on purpose.
+    more = (str(replicas + 1),) if replicas < most else ()
+    return (Dial(Knob.REPLICAS, str(replicas), more),)

@@ -1,0 +1,288 @@
+"""Value types for the results of service discovery."""
+
+import re
+from collections.abc import Iterable, Mapping
+from enum import IntEnum, StrEnum
+
+import msgspec
+
+from engine.core.net.host_names import is_address, own_label
+
+__all__ = [
+    "ANY_MACHINE",
+    "UNREACHABLE",
+    "Address",
+    "Evidence",
+    "Found",
+    "FoundCall",
+    "Looked",
+    "Promised",
+    "Told",
+    "Way",
+    "counted",
+    "kind_of",
+    "one_line",
+]
+
+SERVERS = {
+    "postgres": ("postgres", "postgresql", "postgis", "timescaledb", "pgbouncer"),
+    "redis": ("redis", "valkey", "keydb", "dragonfly"),
+    "": (
+        "mysql", "mysqld", "mariadb", "mariadbd", "mongo", "mongod", "mongodb", "kafka", "rabbitmq", "nats",
+        "elasticsearch", "opensearch", "cassandra", "etcd", "clickhouse", "memcached", "minio",
+        "zookeeper", "couchdb", "influxdb", "consul", "vault",
+    ),
+}  # fmt: skip
+"""Programs that store data, by manifest kind. The empty key lists those without a kind of their own."""
+
+
+UNREACHABLE = (
+    "cannot connect",
+    "failed to connect",
+    "connection refused",
+    "no such host",
+    "i/o timeout",
+    "unable to connect",
+)
+"""Error messages of tools for an unreachable server. Docker's wording changed in version 29."""
+
+_HOST = re.compile(
+    r"""(?:^|(?<=//)|(?<=[\s@,;="'(\[]))([a-z0-9_][\w.-]*)(?::(\d{1,5}))?(?=$|[/\s,;"')\]])""",
+    re.MULTILINE,
+)
+"""Matches the host of an address, followed by a port, a path or nothing. It does not match directories."""
+_IPV6 = re.compile(
+    r"(?<![\w:.])\[?([0-9a-f]{0,4}(?::[0-9a-f]{0,4}){2,7})(?:\](?::(\d{1,5}))?)?(?![\w:.])"
+)
+_HERE = re.compile(r"localhost|127\.[\d.]+|0\.0\.0\.0|::1?|\d+")
+"""Matches local hosts, and plain numbers, which are not hosts."""
+_PORT = re.compile(r"\w*PORT=(\d{1,5})", re.IGNORECASE)
+"""Matches a variable that holds only a port. Its host is in another variable or is this machine."""
+_VARIABLE = re.compile(r"[A-Za-z_]\w*=")
+
+
+ANY_MACHINE = ""
+"""A wildcard host for any machine of the fleet. All nodes of a cluster serve the same node ports."""
+
+
+class Told:
+    """The environment and arguments with which a service was started.
+
+    They may contain passwords, so they cannot be printed, encoded or retrieved. The class only
+    answers whether they mention a host that the caller already knows. Each text is an argument or a
+    variable with its name, such as ``STOCK_PORT=8000``.
+    """
+
+    __slots__ = ("_named", "variables")
+
+    def __init__(
+        self, texts: Iterable[str] = (), settings: Iterable[str] = (), *, of_process: bool = False
+    ) -> None:
+        """Index the hosts in ``texts`` and in ``settings``, the lines of the service's config files.
+
+        Set ``of_process`` for a process, which inherits its supervisor's environment. A container does not.
+        """
+        texts = tuple(texts)
+        variables = (hash(it) for it in texts if _VARIABLE.match(it))
+        self.variables = frozenset(variables if of_process else ())
+        """A hash of each variable that may be inherited. Empty if the variables cannot be read."""
+        self._named: dict[tuple[str, int], set[int]] = {}
+        for text in (*texts, *settings):
+            alone = _PORT.fullmatch(text)
+            told = f"localhost:{alone[1]}" if alone else text.lower()
+            for host, port in (*_HOST.findall(told), *_IPV6.findall(told)):
+                labels = host.split(".")
+                if port and (is_address(host) or own_label(host)) and not _HERE.fullmatch(host):
+                    self._named.setdefault((ANY_MACHINE, int(port)), set()).add(hash(text))
+                # ``orders.shop.svc`` also counts as ``orders``, but ``orders.stripe.com`` is
+                # external.
+                for count in range(1 if own_label(host) else len(labels), len(labels) + 1):
+                    name = ".".join(labels[:count])
+                    for place in ((name, 0), (name, int(port or 0))):
+                        self._named.setdefault(place, set()).add(hash(text))
+
+    def __repr__(self) -> str:
+        return "Told(…)"
+
+    def names(self, host: str, port: int = 0, unlike: "Told | None" = None) -> bool:
+        """Check whether ``host`` appears in an address, together with ``port`` if one is given.
+
+        Texts that also appear verbatim in ``unlike`` do not count.
+        """
+        alike = unlike.marks(host, port) if unlike is not None else frozenset()
+        return not self.marks(host, port) <= alike
+
+    def without(self, variables: frozenset[int]) -> "Told":
+        """Return a copy without the variables whose hashes are in ``variables``."""
+        rest = Told()
+        rest.variables = self.variables - variables
+        rest._named = {place: left for place, it in self._named.items() if (left := it - variables)}
+        return rest
+
+    def marks(self, host: str, port: int) -> frozenset[int]:
+        """Return the hash of each text that mentions ``host`` and ``port``."""
+        return frozenset(self._named.get((host.lower(), port), ()))
+
+
+class Way(IntEnum):
+    """How a service is exposed, ordered from the strongest indication that it is user-facing."""
+
+    INGRESS = 1
+    BALANCER = 2
+    NODE = 3
+    """A port on all nodes of the cluster."""
+    HERE = 4
+    """The service listens on this machine."""
+    WITHIN = 5
+    """The service is reachable only inside its cluster."""
+
+
+class Address(msgspec.Struct, frozen=True):
+    """An address at which users can reach a service in a cluster."""
+
+    url: str
+    way: Way
+    host: str = ""
+    """The Host header to send if ``url`` has no host name."""
+
+
+class Found(msgspec.Struct, frozen=True, kw_only=True):
+    """A discovered service, as its orchestrator describes it."""
+
+    name: str
+    """The name that the user gave the service."""
+    place: str
+    """Where the service runs, for display: ``supervisord``, ``compose shop``."""
+    resource: Mapping[str, str | int]
+    """The content of ``[resources.NAME]`` for the service. Empty if no action is possible."""
+    state: str = ""
+    """A description of what is wrong, or empty if the service is healthy."""
+    pid: int = 0
+    """The PID of the main process, if it runs on this machine."""
+    program: str = ""
+    """The program or image name, which is used to recognize databases."""
+    hosts: tuple[str, ...] = ()
+    """The names and addresses by which other services on its network reach the service."""
+    ports: tuple[int, ...] = ()
+    """The ports on which the service listens on this machine."""
+    pages: tuple[str, ...] = ()
+    """The configured health check URLs, as reachable from this machine."""
+    health: str = ""
+    """The health check URL that responded."""
+    host: str = ""
+    """The Host header that the health check needs, or empty if any works."""
+    log: str = ""
+    """A log file that is readable from this machine."""
+    errors: str = ""
+    """A second log file, if the supervisor stores standard error separately."""
+    log_format: str = "plain"
+    after: tuple[str, ...] = ()
+    """The names of the services that are started before this one."""
+    told: Told = Told()
+    sites: tuple[str, ...] = ()
+    """The public host names in the service's settings."""
+    aliases: tuple[str, ...] = ()
+    """Other names that the service uses in its own telemetry."""
+    missing: tuple[str, ...] = ()
+    """What could not be discovered, with the reason."""
+    has_health_check: bool = False
+    """Whether its orchestrator runs a health check, and reports the result in the status."""
+    job: bool = False
+    """Whether the service is a job that runs to completion."""
+    addresses: tuple[Address, ...] = ()
+    """The addresses at which users reach the service other than through this machine, best first."""
+    leading: tuple[tuple[str, int], ...] = ()
+    """The hosts and ports that lead to the service from anywhere. Port 0 means all ports."""
+    listeners: Mapping[int, str] = {}
+    """By port, the local IP address that accepts connections; 127.0.0.1 for a port that is not listed."""
+    certificates: tuple[str, ...] = ()
+    """The paths of the TLS certificates that its settings name."""
+
+    def address_of(self, port: int) -> str:
+        """Return ``host:port`` for one of its ports, as it is written in a URL."""
+        host = self.listeners.get(port, "127.0.0.1")
+        return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+    @property
+    def is_asked(self) -> bool:
+        """Whether the service has any port or address to which requests can be sent."""
+        return bool(self.ports or self.addresses)
+
+
+class Looked(msgspec.Struct, frozen=True):
+    """The result of discovery with one tool."""
+
+    tool: str
+    answered: bool
+    said: str
+    mend: str = ""
+    """A command that fixes what is missing."""
+    services: tuple[Found, ...] = ()
+
+
+class Evidence(StrEnum):
+    """How a call was discovered, most reliable first. It is stored in the manifest's ``known_by``."""
+
+    SOCKETS = "sockets"
+    ENVIRONMENT = "environment"
+    GUESS = "guess"
+
+    @property
+    def in_words(self) -> str:
+        """A human-readable description."""
+        return _EVIDENCE[self]
+
+
+_EVIDENCE = {
+    Evidence.SOCKETS: "an open connection",
+    Evidence.ENVIRONMENT: "named in its settings",
+    Evidence.GUESS: "a guess: it starts after it",
+}
+
+
+class FoundCall(msgspec.Struct, frozen=True):
+    """A discovered call from ``caller`` to ``callee``. Both are ``Found.name`` values."""
+
+    caller: str
+    callee: str
+    known_by: Evidence
+
+
+class Promised(msgspec.Struct, frozen=True):
+    """A user-facing URL to probe, and the name of the service that serves it."""
+
+    url: str
+    service: str
+    host: str = ""
+    """The host name that users request, if ``url`` has only an IP address."""
+    is_page: bool = True
+    """Whether the response is a web page rather than API data."""
+    is_reached: bool = True
+    """Whether the URL responds to requests from this machine."""
+    within: str = ""
+    """The equivalent URL inside the cluster."""
+    ca_file: str = ""
+    """The private certificate authority that issued its certificate."""
+    verify_tls: bool = True
+    """False if the certificate cannot be verified here, so that only its dates are checked."""
+    warning: str = ""
+    """Why the probe may not reach the application, with the fix."""
+
+
+def kind_of(program: str) -> tuple[str, bool]:
+    """Return the manifest kind of ``program``, and whether it is a datastore."""
+    words = set(re.split(r"[^a-z]+", program.lower()))
+    for kind, programs in SERVERS.items():
+        if words & set(programs):
+            return kind or "http", True
+    return "http", False
+
+
+def one_line(text: str) -> str:
+    """Return ``text`` as one printable line, because labels may contain newlines or colour codes."""
+    return "".join(it if it.isprintable() else " " for it in text).strip()[:120]
+
+
+def counted(number: int, word: str) -> str:
+    """Return a count with its noun, such as ``1 service`` or ``3 services``."""
+    return f"{number} {word}{'' if number == 1 else 's'}"

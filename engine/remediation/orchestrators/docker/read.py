@@ -1,0 +1,222 @@
+"""Reading of the state of all Docker containers and Compose services in two ``docker`` calls."""
+
+import os
+import pwd
+import time
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
+
+from engine.core.lifecycle import Hold
+from engine.core.process.halted import PROC, is_halted
+from engine.remediation.orchestrators import tools
+from engine.remediation.orchestrators.custom_parameters import replicas_dial
+from engine.remediation.orchestrators.discovered import UNREACHABLE
+from engine.remediation.orchestrators.docker.binding import Compose, Docker
+from engine.remediation.orchestrators.docker.replicas import current, deploying, findings
+from engine.remediation.orchestrators.docker.state import (
+    LISTED,
+    ONE_OFF,
+    PROJECT,
+    Container,
+    End,
+    chosen,
+    containers_in,
+    end_in,
+    in_project,
+    look_from_docker,
+    unix_ms,
+)
+from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.remediation.orchestrators.tools import Refused
+
+__all__ = ["Containers", "containers_of", "inspected", "project_containers", "source", "start_line"]
+
+ENDED_LATELY_MS = 3_000
+"""Time that Docker may need to emit all events of a container's exit."""
+_PODMANS = ("died", "remove")
+"""Podman's names for the ``die`` and ``destroy`` events."""
+_CHANGES = (
+    *("create", "start", "die", "oom", "stop", "destroy", "rename", "pause", "unpause"),
+    "health_status",
+    *_PODMANS,
+)
+WATCH = (
+    *("docker", "events", "--filter", "type=container"),
+    *(word for change in _CHANGES for word in ("--filter", f"event={change}")),
+)
+"""A command that prints a line when a container or its health status changes.
+
+Individual health checks, each of which runs a process, are filtered out. The output is not parsed,
+because the format fields differ between versions.
+"""
+
+
+def source(_binding: Docker | Compose) -> tuple["Containers", Sequence[str]]:
+    """Return the reader for all containers and the command that watches for changes."""
+    return Containers(), WATCH
+
+
+class Containers:
+    """Reads the state of all containers of one Docker daemon."""
+
+    def __init__(self) -> None:
+        self._ends: dict[str, tuple[str, End]] = {}
+        """For each container, the last process instance that was checked and the exit found then."""
+        self._halted: dict[str, int] = {}
+        """For each container, since when a signal has suspended its processes, in Unix milliseconds."""
+        self._passed: set[str] = set()
+        """The containers that were seen to pass their health check."""
+
+    async def look(self, bindings: Mapping[str, Docker | Compose]) -> dict[str, Look | Unreadable]:
+        """Return the current state of each service in ``bindings``.
+
+        Raises:
+            Unreadable: Docker does not respond.
+        """
+        listed = await _listed()
+        ids = {service: chosen(listed, binding) for service, binding in bindings.items()}
+        wanted = [it for some in ids.values() for it in some]
+        # A deployment concerns the whole project, whichever of its services are asked for.
+        projects = {it.project for it in bindings.values() if isinstance(it, Compose)}
+        others = [it for project in projects for it in in_project(listed, project)]
+        everything = {it.id: it for it in await inspected((*wanted, *others))}
+        found = {it: everything[it] for it in wanted if it in everything}
+        now_ms = time.time_ns() // 1_000_000
+        busy = deploying(everything.values(), now_ms)
+        self._remember(everything, listed, now_ms)
+        self._ends = {name: end for name, end in self._ends.items() if name in found}
+        ends = {it.id: await self._end(it) for it in found.values()}
+        looks: dict[str, Look | Unreadable] = {}
+        for service, binding in bindings.items():
+            containers = current([found[it] for it in ids[service] if it in found], now_ms)
+            if not containers:
+                looks[service] = _nowhere(binding, listed)
+                continue
+            look = _look(binding, containers, ends)
+            is_busy = any(it.labels.get(PROJECT) in busy for it in containers)
+            looks[service] = msgspec.structs.replace(
+                look,
+                complaints=findings(containers, ends, self._halted, self._passed),
+                hold=Hold.DEPLOYMENT if is_busy else look.hold,
+            )
+        return looks
+
+    def _remember(self, seen: Mapping[str, Container], listed: str, now_ms: int) -> None:
+        """Update the stored state of the containers in ``seen``, and forget removed containers."""
+        existing = {line.partition("\t")[0] for line in listed.splitlines()}
+        self._passed &= existing
+        self._passed |= {it.id for it in seen.values() if it.has_passed_check}
+        halted = {it.id: self._halted.get(it.id, now_ms) for it in seen.values() if _is_halted(it)}
+        unseen = existing - seen.keys()
+        self._halted = {name: at for name, at in self._halted.items() if name in unseen} | halted
+
+    async def _end(self, container: Container) -> End:
+        """Return how a container last exited. The result is cached, because Docker soon drops events."""
+        if container.is_held_back or (container.alive and not container.restart_count):
+            return End()
+        run = f"{container.state.started_at} {container.alive}"
+        known, end = self._ends.get(container.id, ("", End()))
+        if known == run:
+            return end
+        filters = (
+            f"container={container.id}",
+            "event=die",
+            "event=died",
+            "event=oom",
+            "event=stop",
+        )
+        now_s = time.time()
+        # Docker rounds "0s" down to a full second, which may exclude the exit event.
+        span = ("--since", "24h", "--until", f"{now_s:.6f}")
+        said = await tools.ask(
+            (
+                *("docker", "events", *span, "--format", "{{json .}}"),
+                *(word for one in filters for word in ("--filter", one)),
+            )
+        )
+        end = end_in(said)
+        ended_ms = unix_ms(container.state.finished_at)
+        if container.alive or now_s * 1_000 - ended_ms > ENDED_LATELY_MS:
+            self._ends[container.id] = (run, end)
+        return end
+
+
+async def containers_of(binding: Docker | Compose) -> list[Container]:
+    """Return the current containers of ``binding``.
+
+    Raises:
+        Refused: There are no such containers.
+        Unreadable: Docker does not respond.
+    """
+    listed = await _listed()
+    found = await inspected(chosen(listed, binding))
+    if not found:
+        raise Refused(str(_nowhere(binding, listed)))
+    return found
+
+
+async def project_containers(project: str) -> list[Container]:
+    """Return all containers of a Compose project, except those from ``compose run``."""
+    labels = (f"label={PROJECT}={project}", f"label={ONE_OFF}=False")
+    filters = (word for label in labels for word in ("--filter", label))
+    ids = await tools.ask(("docker", "ps", "--all", "--quiet", "--no-trunc", *filters))
+    return await inspected(ids.split())
+
+
+def _look(
+    binding: Docker | Compose, containers: Sequence[Container], ends: Mapping[str, End]
+) -> Look:
+    most = binding.most_replicas if isinstance(binding, Compose) else 0
+    look = look_from_docker(containers, ends, grows=bool(most))
+    return msgspec.structs.replace(look, dials=replicas_dial(len(containers), most))
+
+
+def _is_halted(container: Container) -> bool:
+    """Check whether a signal has stopped a container's processes; False if Docker runs on another host."""
+    pid = container.state.pid
+    if not container.alive or not pid or not is_halted(pid):
+        return False
+    try:
+        return container.id in (PROC / str(pid) / "cgroup").read_text(errors="replace")
+    except OSError:
+        return False
+
+
+async def _listed() -> str:
+    said = await tools.run(("docker", "ps", "--all", "--no-trunc", "--format", LISTED), 10.0)
+    if said.code:
+        raise Unreadable(f"docker: {said.why}", _remedy(said.why.lower()))
+    return said.output
+
+
+async def inspected(ids: Iterable[str]) -> list[Container]:
+    """Inspect the given containers, skipping those that no longer exist."""
+    wanted = tuple(dict.fromkeys(ids))
+    if not wanted:
+        return []
+    said = await tools.run(("docker", "inspect", "--type", "container", *wanted), 10.0)
+    if said.code and "no such" not in said.errors.lower():
+        raise Unreadable(f"docker: {said.why}", "docker ps")
+    return containers_in(said.output)
+
+
+def start_line(address: str) -> str:
+    """Return the command that starts Docker. Rootless Docker runs under the user's systemd."""
+    return f"{'systemctl --user' if '/run/user/' in address else 'sudo systemctl'} start docker"
+
+
+def _remedy(why: str) -> str:
+    if "permission denied" in why:
+        return f"sudo usermod --append --groups docker {pwd.getpwuid(os.geteuid()).pw_name}"
+    is_down = any(word in why for word in UNREACHABLE)
+    return start_line(why) if is_down else "docker ps"
+
+
+def _nowhere(binding: Docker | Compose, listed: str) -> Unreadable:
+    if isinstance(binding, Docker):
+        names = ", ".join(line.split("\t")[1] for line in listed.splitlines()[:20])
+        why = f"Docker has no container {binding.container!r}; it has {names or 'none'}"
+        return Unreadable(why, "docker ps --all")
+    why = f"no container belongs to service {binding.service!r} of project {binding.project!r}"
+    return Unreadable(why, f"docker compose -p {binding.project} ps --all")

@@ -1,0 +1,90 @@
+"""A long-running watch command that triggers a poll on each change, to avoid constant polling."""
+
+import asyncio
+import os
+import signal
+from collections.abc import Sequence
+from contextlib import suppress
+
+from engine.core.process.parent_watch import dying_with
+from engine.remediation.orchestrators import tools
+
+BEGIN_ANEW_S = 5.0
+"""Delay before restarting the watch command. The orchestrator may be starting."""
+AT_MOST_EVERY_S = 0.5
+AT_MOST_SHARE = 5
+"""On average, the pause between polls is at least this multiple of a poll's duration."""
+AT_ONCE_S = 30.0
+"""Pause time that may be deferred, so that after a quiet period each step of a change is seen at once."""
+CONNECTED_S = 3.0
+LOOK_EVERY_S = 1.0
+"""Poll interval while no watch command is connected."""
+LOOK_RARELY_S = 10.0
+"""Poll interval while the watch command is connected, in case an event is lost."""
+
+
+class EventStream:
+    """Schedules polls based on a watch command. The command's output is not parsed."""
+
+    def __init__(self, argv: Sequence[str] = ()) -> None:
+        """Use ``argv`` as the watch command. Without one, a poll is due every second."""
+        self._argv = argv
+        self._open_since_s: float | None = None
+        self._spoken = asyncio.Event()
+        self._rested_s = 0.0
+        """The time at which the pauses owed for all earlier polls end."""
+
+    async def run(self) -> None:
+        """Keep the watch command running until cancelled."""
+        while self._argv:
+            with suppress(OSError):  # The tool is not installed. The poll reports that.
+                await self._hear()
+            await asyncio.sleep(BEGIN_ANEW_S)
+
+    async def _hear(self) -> None:
+        process = await asyncio.create_subprocess_exec(
+            *self._argv,
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.DEVNULL,
+            cwd="/",
+            env=tools.environment(),
+            preexec_fn=dying_with(os.getpid()),
+            start_new_session=True,
+        )
+        assert process.stdout is not None, "it was asked for"
+        self._open_since_s = asyncio.get_running_loop().time()
+        try:
+            while await process.stdout.read(65_536):
+                self._spoken.set()
+        finally:
+            self._open_since_s = None
+            if process.returncode is None:
+                # Kill the whole group, or a wrapper script would leave the tool running and the
+                # pipe open.
+                with suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+            await process.wait()
+
+    async def next_look(self, took_s: float = 0.0) -> None:
+        """Wait until the next poll is due. ``took_s`` is the duration of the poll that just ended."""
+        # A busy cluster changes constantly, and polling it must not saturate a CPU.
+        now_s = asyncio.get_running_loop().time()
+        rested_s = max(self._rested_s, now_s) + AT_MOST_SHARE * took_s
+        self._rested_s = min(rested_s, now_s + AT_ONCE_S + LOOK_RARELY_S)
+        pause_s = max(AT_MOST_EVERY_S, self._rested_s - now_s - AT_ONCE_S)
+        await asyncio.sleep(pause_s)
+        patience_s = LOOK_RARELY_S if self._hears() else LOOK_EVERY_S
+        with suppress(TimeoutError):
+            async with asyncio.timeout(max(0.0, patience_s - pause_s)):
+                await self._spoken.wait()
+        self._spoken.clear()
+
+    def _hears(self) -> bool:
+        """Check whether the watch command is running and has had time to connect."""
+        since_s = self._open_since_s
+        return since_s is not None and asyncio.get_running_loop().time() - since_s > CONNECTED_S
+
+
+OpenWatch = EventStream
+"""Its former name."""

@@ -1,0 +1,210 @@
+"""The addresses of a workload: Ingress, load balancer, node port or cluster-internal. No I/O."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+
+from engine.remediation.orchestrators.discovered import ANY_MACHINE, Address, Way
+from engine.remediation.orchestrators.health_checks import is_page
+
+__all__ = ["addresses", "has_node_ports", "leading_to", "owners"]
+
+HTTP, HTTPS = 80, 443
+MOST_NODES = 2
+"""Number of nodes on which a node port is tried. All nodes respond alike."""
+_WEB_PORTS = {HTTP, HTTPS, 3000, 5000, 8000, 8080, 8443}
+_SPEAKS_HTTP = re.compile(r"https?\b|web\b", re.IGNORECASE)
+_SPEAKS_ELSE = re.compile(r"grpc|metrics", re.IGNORECASE)
+_PLAIN = re.compile(r"/[\w./~-]*")
+"""Matches the literal prefix of an Ingress path, before any controller-specific pattern."""
+
+
+class _Probe(NamedTuple):
+    """The HTTP endpoint of a workload's readiness or liveness probe."""
+
+    port: int
+    path: str
+
+
+def addresses(
+    workload: Mapping[str, Any], fronts: Sequence[Mapping[str, Any]], ways: Iterable[Any]
+) -> tuple[Address, ...]:
+    """Return the addresses of ``workload``, best first.
+
+    ``fronts`` are the Services that select the workload. ``ways`` contains the Ingresses and Nodes.
+    """
+    ways = tuple(ways)
+    pod = workload["spec"].get("template", {}).get("spec", {})
+    probes = tuple(_probes(pod.get("containers") or ()))
+    names = {str(it["metadata"]["name"]) for it in fronts}
+    place = workload["metadata"].get("namespace")
+    found = [
+        address
+        for way in ways
+        if way.get("kind") == "Ingress" and way["metadata"].get("namespace") == place
+        for address in _by_ingress(way, names, probes)
+    ]
+    for front in fronts:
+        found += _by_balancer(front, probes)
+    within = {str(it["metadata"]["name"]): [*_within(it, pod, probes)] for it in fronts}
+    nodes = [host for it in ways if it.get("kind") == "Node" and (host := _node_host(it))]
+    for front in filter(has_node_ports, fronts):
+        by_node = [*_by_node(front, nodes[:MOST_NODES], probes)]
+        # Without permission to read nodes, still record that the Service is exposed.
+        inside = within[str(front["metadata"]["name"])]
+        found += by_node or (msgspec.structs.replace(it, way=Way.NODE) for it in inside)
+    found += (address for those in within.values() for address in those)
+    return tuple(dict.fromkeys(found))
+
+
+def has_node_ports(service: Mapping[str, Any]) -> bool:
+    """Check whether a Service has type NodePort. A load balancer's node ports do not count."""
+    return bool((service.get("spec") or {}).get("type") == "NodePort")
+
+
+def _node_host(node: Mapping[str, Any]) -> str:
+    """Return the external IP address of ``node``, or else its internal one."""
+    told = {it["type"]: it["address"] for it in (node.get("status") or {}).get("addresses") or ()}
+    return _bracketed(str(told.get("ExternalIP") or told.get("InternalIP") or ""))
+
+
+def owners(ways: Iterable[Mapping[str, Any]]) -> Counter[str]:
+    """Count the Services at each address. Services behind one load balancer may share an address."""
+    return Counter(host for it in ways if it.get("kind") == "Service" for host in _own_hosts(it))
+
+
+def leading_to(
+    fronts: Iterable[Mapping[str, Any]], shared: Mapping[str, int]
+) -> Iterator[tuple[str, int]]:
+    """Yield the hosts and ports of the Services ``fronts``, in the form of ``Found.leading``.
+
+    ``shared`` is the result of ``owners`` for all Services.
+    """
+    for front in fronts:
+        ports = (front.get("spec") or {}).get("ports") or ()
+        for host in _own_hosts(front):
+            yield from ((host, it["port"]) for it in ports) if shared[host] > 1 else [(host, 0)]
+        yield from ((ANY_MACHINE, it["nodePort"]) for it in ports if it.get("nodePort"))
+
+
+def _own_hosts(service: Mapping[str, Any]) -> set[str]:
+    """Return a Service's internal and external addresses."""
+    spec = service.get("spec") or {}
+    inside = spec.get("clusterIPs") or [spec.get("clusterIP")]
+    found = {*inside, *(spec.get("externalIPs") or ()), *_balancers(service)}
+    return {str(it).lower() for it in found if it and it != "None"}
+
+
+def _by_ingress(
+    ingress: Mapping[str, Any], names: set[str], probes: Sequence[_Probe]
+) -> Iterator[Address]:
+    spec = ingress.get("spec") or {}
+    secured = {host for it in spec.get("tls") or () for host in it.get("hosts") or ()}
+    balancers = _hosts(ingress)
+    rules = [
+        *(spec.get("rules") or ()),
+        {"http": {"paths": [{"backend": spec.get("defaultBackend")}]}},
+    ]
+    for rule in rules:
+        host = str(rule.get("host") or "")
+        paths = [
+            plain[0] if (plain := _PLAIN.match(str(it.get("path") or "/"))) else "/"
+            for it in (rule.get("http") or {}).get("paths") or ()
+            if ((it.get("backend") or {}).get("service") or {}).get("name") in names
+        ]
+        if not paths or host.startswith("*"):
+            continue
+        first = min(paths, key=len)
+        pages = [first, *(it.path for it in probes if it.path.startswith(first))]
+        scheme = "https" if host in secured else "http"
+        for page in dict.fromkeys(pages):
+            if host:
+                yield Address(f"{scheme}://{host}{page}", Way.INGRESS)
+            # Also use the IP address, because not every machine can resolve the name.
+            if scheme == "http":
+                yield from (Address(f"http://{it}{page}", Way.INGRESS, host) for it in balancers)
+
+
+def _by_balancer(service: Mapping[str, Any], probes: Sequence[_Probe]) -> Iterator[Address]:
+    pages = dict.fromkeys(["/", *(it.path for it in probes)])
+    for host in _hosts(service):
+        for port in _ports(service):
+            yield from (Address(f"{_place(host, port)}{it}", Way.BALANCER) for it in pages)
+
+
+def _by_node(
+    service: Mapping[str, Any], nodes: Iterable[str], probes: Iterable[_Probe]
+) -> Iterator[Address]:
+    pages = dict.fromkeys(["/", *(it.path for it in probes)])
+    for node in nodes:
+        for port in _ports(service):
+            if port.get("nodePort"):
+                place = _place(node, port, port["nodePort"])
+                yield from (Address(f"{place}{it}", Way.NODE) for it in pages)
+
+
+def _within(
+    service: Mapping[str, Any], pod: Mapping[str, Any], probes: Iterable[_Probe]
+) -> Iterator[Address]:
+    """Yield a Service's internal URLs for ports that look like HTTP. They cannot be tested here."""
+    pages = {it.port: it.path for it in probes}
+    host = f"{service['metadata']['name']}.{service['metadata'].get('namespace', 'default')}.svc"
+    for port in _ports(service):
+        page = pages.get(
+            _number(port.get("targetPort") or port["port"], pod.get("containers") or ())
+        )
+        said = f"{port.get('name', '')} {port.get('appProtocol', '')}"
+        if page or port["port"] in _WEB_PORTS or _SPEAKS_HTTP.search(said):
+            yield Address(f"{_place(host, port)}{page or '/'}", Way.WITHIN)
+
+
+def _ports(service: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    return [
+        it
+        for it in (service.get("spec") or {}).get("ports") or ()
+        if it.get("protocol", "TCP") == "TCP" and not _SPEAKS_ELSE.search(str(it.get("name", "")))
+    ]
+
+
+def _place(host: str, port: Mapping[str, Any], at: int = 0) -> str:
+    """Return the base URL for a Service's ``port``, using the port number ``at`` if given."""
+    number = at or port["port"]
+    is_secure = port["port"] == HTTPS or "https" in (port.get("name"), port.get("appProtocol"))
+    scheme, usual = ("https", HTTPS) if is_secure else ("http", HTTP)
+    return f"{scheme}://{host}{'' if number == usual else f':{number}'}"
+
+
+def _hosts(thing: Mapping[str, Any]) -> list[str]:
+    """Return the hosts of an object's load balancer, formatted for a URL."""
+    return [_bracketed(it) for it in _balancers(thing)]
+
+
+def _bracketed(host: str) -> str:
+    return f"[{host}]" if ":" in host else host
+
+
+def _balancers(thing: Mapping[str, Any]) -> list[str]:
+    balancer = (thing.get("status") or {}).get("loadBalancer") or {}
+    found = (str(it.get("hostname") or it.get("ip") or "") for it in balancer.get("ingress") or ())
+    return [it for it in found if it]
+
+
+def _probes(containers: Sequence[Mapping[str, Any]]) -> Iterator[_Probe]:
+    for container in containers:
+        for kind in ("readinessProbe", "livenessProbe"):
+            asked = (container.get(kind) or {}).get("httpGet") or {}
+            path = str(asked.get("path") or "/")
+            # Other paths could contain a secret.
+            if asked and is_page(path):
+                yield _Probe(_number(asked.get("port"), containers), path)
+
+
+def _number(port: int | str | None, containers: Iterable[Mapping[str, Any]]) -> int:
+    """Resolve a named container port to its number."""
+    if isinstance(port, int):
+        return port
+    named = [it for one in containers for it in one.get("ports") or () if it.get("name") == port]
+    return int(named[0]["containerPort"]) if named else 0

@@ -1,0 +1,104 @@
+"""The binding of a service to a Kubernetes workload. No I/O."""
+
+import re
+import shlex
+from typing import ClassVar, Literal
+
+from engine.core.types import Action, Adjust, RestartService
+from engine.remediation.orchestrators.base_binding import Bound
+from engine.remediation.orchestrators.names import MostReplicas, check_name
+
+__all__ = ["Kubernetes"]
+
+_IN_KUBERNETES = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
+_CONTEXT = re.compile(r"([^\s\x00-\x1f\x7f-][^\s\x00-\x1f\x7f]{0,511})?")
+
+
+class Kubernetes(Bound, frozen=True, forbid_unknown_fields=True, tag="kubernetes"):
+    """A workload in a cluster."""
+
+    uses_host_packages: ClassVar[bool] = False
+
+    context: str
+    """The name shown by ``kubectl config get-contexts``. Empty when running inside the cluster."""
+    namespace: str
+    deployment: str
+    """The workload's name, whatever its ``kind``."""
+    most_replicas: MostReplicas = 0
+    kind: Literal[
+        "Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "ReplicationController"
+    ] = "Deployment"
+
+    def __post_init__(self) -> None:
+        """Validate the context, namespace and workload names."""
+        check_name("context", self.context, _CONTEXT, "prod")
+        check_name("namespace", self.namespace, _IN_KUBERNETES, "shop")
+        check_name("deployment", self.deployment, _IN_KUBERNETES, "orders")
+
+    @property
+    def anywhere(self) -> tuple[str, ...]:
+        """The ``kubectl`` command for this cluster."""
+        return ("kubectl", *(("--context", self.context) if self.context else ()))
+
+    @property
+    def kubectl(self) -> tuple[str, ...]:
+        """The ``kubectl`` command for this cluster and namespace."""
+        return (*self.anywhere, "--namespace", self.namespace)
+
+    @property
+    def workload(self) -> str:
+        """The workload as a ``kubectl`` argument, such as ``deployment/orders``."""
+        return f"{self.kind.lower()}/{self.deployment}"
+
+    @property
+    def is_job(self) -> bool:
+        """Whether the workload is a Job or CronJob, which the swarm never starts."""
+        return self.kind in {"CronJob", "Job"}
+
+    @property
+    def is_left_alone(self) -> bool:
+        """Whether the workload is only monitored, because it is a job or has no revisions."""
+        return self.is_job or self.kind == "ReplicationController"
+
+    @property
+    def read_with(self) -> tuple[str, ...]:
+        """The namespace. Jobs use a separate query, which needs other permissions."""
+        return (*self.kubectl, "jobs") if self.is_job else self.kubectl
+
+    @property
+    def knows_releases(self) -> bool:
+        """Whether the workload can be rolled back to a revision that the cluster keeps."""
+        return not self.is_left_alone
+
+    @property
+    def most_runs(self) -> int:
+        """The maximum number of pods."""
+        return self.most_replicas
+
+    def line_for(self, action: Action) -> str:
+        """Return the ``kubectl rollout`` command for ``action``."""
+        if self.is_job:
+            return f"nothing: {self.workload} does its work and ends"
+        if self.is_left_alone:
+            return f"nothing: {self.workload} replaces its pods when you delete them"
+        if isinstance(action, RestartService):
+            return shlex.join((*self.kubectl, "rollout", "restart", self.workload))
+        # Users paste this line, so the explanation is a shell comment.
+        return f"{self.undo_line} # to the revision of {action.to_release}"
+
+    @property
+    def undo_line(self) -> str:
+        """The command that rolls back the latest release."""
+        return shlex.join((*self.kubectl, "rollout", "undo", self.workload))
+
+    @property
+    def resume_line(self) -> str:
+        """The command that resumes a stopped workload. A restart creates no pods at zero replicas."""
+        if self.is_job or self.kind == "DaemonSet":
+            return self.start_line
+        return shlex.join((*self.kubectl, "scale", self.workload, "--replicas=1"))
+
+    def scale_line(self, action: Adjust) -> str:
+        """Return the ``kubectl scale`` command. It fails if the replica count was changed meanwhile."""
+        numbers = (f"--current-replicas={action.old}", f"--replicas={action.new}")
+        return shlex.join((*self.kubectl, "scale", self.workload, *numbers))

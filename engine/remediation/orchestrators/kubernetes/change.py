@@ -1,0 +1,220 @@
+"""Restart, rollback and scaling of Kubernetes workloads with ``kubectl``."""
+
+import asyncio
+from datetime import UTC, datetime
+from typing import Any
+
+import msgspec
+
+from engine.core.types import Action, Adjust
+from engine.remediation.orchestrators import tools
+from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.patches import (
+    BY_LABEL,
+    manager_for,
+    marked,
+    objection_to,
+    owner_of,
+    patch,
+    wanted_template,
+)
+from engine.remediation.orchestrators.kubernetes.read import ANSWER_WITHIN_S, rollout_of
+from engine.remediation.orchestrators.kubernetes.rollouts import Rollout, look_from_kubernetes
+from engine.remediation.orchestrators.kubernetes.scaling import (
+    Autoscaler,
+    autoscalers_in,
+    objection_to_scaling,
+    scaling_patch,
+)
+from engine.remediation.orchestrators.kubernetes.startup import step_ms, took_ms, wished_ms
+from engine.remediation.orchestrators.kubernetes.state import (
+    DEADLINE_S,
+    ORDER,
+    Deployment,
+    Template,
+)
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.tools import Refused
+
+__all__ = ["change", "replicas", "scale"]
+
+ROLL_OUT_WITHIN_S = 120
+"""Timeout for each step of a rollout. It is extended if pods need longer or are allowed to."""
+MAX_STEPS = 50
+"""Maximum number of rollout steps to wait for in a workload with many pods."""
+JOINED_EVERY_S = 2.0
+OUTRUN = "The request is invalid: the server rejected our request"
+"""The error message when a ``test`` operation of a JSON patch fails."""
+
+
+async def change(binding: Kubernetes, action: Action, effect: Effect) -> str:
+    """Execute ``action``. Return the failure reason, or an empty string on success.
+
+    Raises:
+        Refused: The action was refused and nothing was changed.
+        Unreadable: The cluster does not respond.
+    """
+    if binding.is_job:
+        raise Refused(f"{binding.workload} does its work and ends: people have it done again")
+    rollout = await _owned(binding)
+    deployment = rollout.deployment
+    if deployment.metadata.annotations.get(ORDER) == effect.order:
+        effect.begin()  # An earlier actuator applied this action and then crashed, losing its record.
+        return await _rolled_out(binding, rollout)
+    now = datetime.now(UTC)
+    objection = objection_to(rollout, action, binding, round(now.timestamp() * 1_000))
+    if objection:
+        raise Refused(objection)
+    before = deployment.spec.template
+    after = wanted_template(rollout, action, now.isoformat(timespec="seconds"))
+    effect.begin()
+    failure = await _patch(binding, rollout, before, after, effect)
+    if failure:
+        return failure
+    failure = await _freed(binding, rollout) or await _rolled_out(binding, rollout)
+    if failure:
+        then = await rollout_of(binding)
+        if then.is_under_way and not then.sets[-1].status.available_replicas:
+            # The old pods still serve and the new ones will never start, so revert the rollout.
+            why = look_from_kubernetes(msgspec.structs.replace(then, sets=then.sets[-1:])).exit
+            nobody = effect._replace(order="")
+            taken_back = await _patch(binding, then, then.deployment.spec.template, before, nobody)
+            return f"its new pods did not start ({why}); {taken_back or 'it was taken back'}"
+    return failure
+
+
+async def replicas(binding: Kubernetes) -> str:
+    """Return a Deployment's desired number of pods.
+
+    Raises:
+        Unreadable: The cluster does not respond or has no such Deployment.
+    """
+    try:
+        return str((await rollout_of(binding)).deployment.spec.replicas)
+    except Refused as no:
+        raise Unreadable(str(no)) from None
+
+
+async def scale(binding: Kubernetes, action: Adjust, effect: Effect) -> str:
+    """Change a Deployment's number of pods. Return the failure reason, or an empty string.
+
+    Raises:
+        Refused: The action was refused and nothing was changed.
+        Unreadable: The cluster does not respond.
+    """
+    before = await _owned(binding)
+    objection = objection_to_scaling(before, action, binding, await _autoscalers(binding))
+    if objection:
+        raise Refused(objection)
+    effect.begin()
+    there = before.deployment
+    failure = await _apply(binding, there, scaling_patch(there, action.old, action.new), effect)
+    if failure or int(action.new) < int(action.old):
+        return failure
+    why = await _joined(binding, before)
+    if why:
+        back = scaling_patch(there, action.new, action.old)
+        taken_back = await _apply(binding, there, back, effect)
+        return f"its new pod did not start ({why}); {taken_back or 'it was taken back'}"
+    return ""
+
+
+async def _owned(binding: Kubernetes) -> Rollout:
+    """Return a workload's current state, marked with the GitOps tool that manages it, if any.
+
+    Raises:
+        Refused: There is no such workload.
+        Unreadable: The cluster does not respond.
+    """
+    rollout = await rollout_of(binding)
+    if owner_of(rollout.deployment) or BY_LABEL not in rollout.deployment.metadata.labels:
+        return rollout
+    fields = "--output=jsonpath={.metadata.managedFields[*].manager}"
+    argv = (*binding.kubectl, "get", binding.workload, "--show-managed-fields", fields)
+    managers = (await tools.ask(argv, ANSWER_WITHIN_S)).split()
+    return msgspec.structs.replace(rollout, deployment=marked(rollout.deployment, managers))
+
+
+async def _autoscalers(binding: Kubernetes) -> tuple[Autoscaler, ...] | None:
+    """Return the autoscalers of the namespace, or None if they cannot be read."""
+    argv = (*binding.kubectl, "get", "horizontalpodautoscalers", "--output=json")
+    try:
+        return autoscalers_in(await tools.ask(argv, ANSWER_WITHIN_S))
+    except (Unreadable, msgspec.DecodeError):
+        return None
+
+
+async def _joined(binding: Kubernetes, before: Rollout) -> str:
+    """Wait until a new pod is ready. Return the failure reason, or an empty string.
+
+    Existing pods are not waited for, because an overloaded pod may not be ready.
+    """
+    known = {it.metadata.name for it in before.pods}
+    over_s = asyncio.get_running_loop().time() + _step_s(before)
+    while True:
+        now = await rollout_of(binding)
+        new = tuple(it for it in now.pods if it.metadata.name not in known)
+        if any(it.serves for it in new):
+            return ""
+        if asyncio.get_running_loop().time() > over_s:
+            return look_from_kubernetes(msgspec.structs.replace(now, pods=new)).exit or "not ready"
+        await asyncio.sleep(JOINED_EVERY_S)
+
+
+async def _patch(
+    binding: Kubernetes, rollout: Rollout, before: Template, after: Template, effect: Effect
+) -> str:
+    deployment = rollout.deployment
+    changes = patch(deployment, before, after, effect.order)
+    return await _apply(binding, deployment, changes, effect)
+
+
+async def _apply(
+    binding: Kubernetes, deployment: Deployment, patch: list[dict[str, Any]], effect: Effect
+) -> str:
+    changes = msgspec.json.encode(patch).decode()
+    argv = (
+        *(*binding.kubectl, "patch", binding.workload, "--type=json"),
+        *(f"--field-manager={manager_for(deployment)}", "--output=name"),
+        f"--patch={changes}",
+    )
+    why = (await tools.run(argv, ANSWER_WITHIN_S, effect.begun)).why
+    return "somebody has changed it just now" if OUTRUN in why else why
+
+
+async def _freed(binding: Kubernetes, before: Rollout) -> str:
+    """Delete a StatefulSet's failing pods. Return the failure reason, or an empty string.
+
+    A StatefulSet waits for such pods forever and creates no updated ones until then.
+    """
+    stuck = [it.metadata.name for it in before.pods if not it.serves]
+    if binding.kind != "StatefulSet" or not stuck:
+        return ""
+    argv = (*binding.kubectl, "delete", "pods", *stuck, "--wait=false", "--output=name")
+    return (await tools.run(argv, ANSWER_WITHIN_S)).why
+
+
+def _step_s(before: Rollout) -> int:
+    """Return how long to wait for a new pod. Without a measured start time, use the pod spec."""
+    spec, usual_ms = before.deployment.spec, took_ms(before.pods)
+    needed_ms = step_ms(spec, usual_ms) if usual_ms else wished_ms(spec)
+    # A progress deadline above the default means that the pods need the extra time.
+    set_s = spec.progress_deadline_seconds
+    return max(ROLL_OUT_WITHIN_S, needed_ms // 1_000, set_s if set_s > DEADLINE_S else 0)
+
+
+async def _rolled_out(binding: Kubernetes, before: Rollout) -> str:
+    """Wait until the rollout completes. Return the failure reason, or an empty string."""
+    within_s = _step_s(before)
+    argv = (*binding.kubectl, "rollout", "status", binding.workload, f"--timeout={within_s}s")
+    why, ready = "", 0
+    for _ in range(MAX_STEPS):
+        why = (await tools.run(argv, within_s + ANSWER_WITHIN_S)).why
+        if not why:
+            return ""
+        now = (await rollout_of(binding)).ready
+        if now <= ready:
+            return why
+        ready = now
+    return why

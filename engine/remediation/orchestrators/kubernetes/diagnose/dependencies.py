@@ -1,0 +1,97 @@
+"""The dependencies of a pod: the objects that it references and the Services that it calls. No I/O."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from engine.remediation.orchestrators.kubernetes.state import Pod
+
+MAX_WORDS = 65_536
+"""Number of characters of a pod's environment and commands that are searched for Services."""
+_SCHEME = re.compile(r"[a-z][a-z0-9+.-]{0,20}://(?:[^/@\s]{0,200}@)?")
+_HOST = re.compile(
+    r"(?<![^\s,;=\"'(])([a-z][a-z0-9-]{0,62}(?:\.[a-z0-9-]{1,63}){0,6})(?::(\d{2,5})(?!\d))?(?![\w.-])"
+)
+"""Matches a possible host name, alone or followed by a port, a path or another name."""
+_BY_ITSELF = re.compile(r"(?:\bCONFIG_\w+_NAME|configmaps?)=(?:\S+/)?([a-z0-9][a-z0-9.-]*)")
+"""Matches a variable or argument that names a ConfigMap."""
+_SOURCES = {
+    "secret": ("Secret", "secretName"),
+    "configMap": ("ConfigMap", "name"),
+    "persistentVolumeClaim": ("PersistentVolumeClaim", "claimName"),
+    "secretRef": ("Secret", "name"),
+    "configMapRef": ("ConfigMap", "name"),
+    "secretKeyRef": ("Secret", "name"),
+    "configMapKeyRef": ("ConfigMap", "name"),
+}
+"""For each source field of a volume or variable, the object kind and the key that holds its name."""
+
+
+def _sources_of(part: Mapping[str, Any]) -> Iterator[str]:
+    """Yield each object that a volume or variable requires. Optional ones are skipped."""
+    for field, (kind, key) in _SOURCES.items():
+        told = part.get(field)
+        if isinstance(told, dict) and not told.get("optional"):
+            yield f"{kind} {told.get(key) or told.get('name')}"
+    for it in (part.get("projected") or {}).get("sources") or ():
+        yield from _sources_of(it)
+
+
+def volume_source(pod: Pod, volume: Mapping[str, Any]) -> str:
+    """Return the object behind a volume, such as ``Secret orders-key``.
+
+    Return an empty string for a volume without one, such as a host path.
+    """
+    if "ephemeral" in volume:
+        return f"PersistentVolumeClaim {pod.metadata.name}-{volume.get('name')}"
+    return next(_sources_of(volume), "")
+
+
+def containers(pod: Pod) -> Sequence[Mapping[str, Any]]:
+    """Return all containers of a pod, in start order."""
+    return (*pod.spec.init_containers, *pod.spec.containers)
+
+
+def _variables(pod: Pod) -> list[Mapping[str, Any]]:
+    return [it for one in containers(pod) for it in one.get("env") or ()]
+
+
+def used_by(pod: Pod) -> set[str]:
+    """Return the objects that a pod mounts or takes its environment from."""
+    parts = [it.get("valueFrom") or {} for it in _variables(pod)]
+    parts += [it for one in containers(pod) for it in one.get("envFrom") or ()]
+    found = {volume_source(pod, it) for it in pod.spec.volumes}
+    return found.union(*map(_sources_of, parts)) - {""}
+
+
+def named_by(pod: Pod) -> set[str]:
+    """Return the ConfigMaps that a pod reads itself, according to its variables and arguments."""
+    words = [f"{it.get('name')}={it.get('value')}" for it in _variables(pod)]
+    words += [str(word) for it in containers(pod) for word in it.get("args") or ()]
+    return {f"ConfigMap {name}" for name in _BY_ITSELF.findall(" ".join(words)[:MAX_WORDS])}
+
+
+def called_by(pod: Pod) -> dict[str, int]:
+    """Return the possible Service names in a pod's environment and commands, with port or 0.
+
+    Only names in the pod's own namespace are included.
+    """
+    words = [str(it.get("value") or "") for it in _variables(pod)]
+    for it in containers(pod):
+        words += map(str, (*(it.get("command") or ()), *(it.get("args") or ())))
+    found = _HOST.findall(_SCHEME.sub(" ", " ".join(words)[:MAX_WORDS]))
+    ports = {_service_in(host, pod.metadata.namespace): int(port or 0) for host, port in found}
+    return {name: port for name, port in sorted(ports.items()) if name not in ("", "localhost")}
+
+
+def _service_in(host: str, namespace: str) -> str:
+    """Return the Service name in a host such as ``rows``, ``rows.shop.svc`` or ``rows-0.rows``.
+
+    Return an empty string for an external host.
+    """
+    words = host.split(".")
+    for place, name in enumerate(words[:2]):
+        behind = words[place + 1 :]
+        if not behind or behind == [namespace] or behind[:2] == [namespace, "svc"]:
+            return name
+    return ""

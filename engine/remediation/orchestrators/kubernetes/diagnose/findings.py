@@ -1,0 +1,107 @@
+"""Diagnosis of failing pods by workload, from events, objects and dependencies. No I/O."""
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from engine.consensus.cluster.findings import MAX_COMPLAINTS, MEANINGS, Complaint, ComplaintKind
+from engine.remediation.orchestrators.kubernetes.diagnose.admission import Refusals
+from engine.remediation.orchestrators.kubernetes.diagnose.causes import Causes
+from engine.remediation.orchestrators.kubernetes.diagnose.cluster import Cluster
+from engine.remediation.orchestrators.kubernetes.diagnose.messages import NAMED, Found
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import Thing, Things
+from engine.remediation.orchestrators.kubernetes.diagnose.pods import Pods
+from engine.remediation.orchestrators.kubernetes.diagnose.routes import Routes
+from engine.remediation.orchestrators.kubernetes.state import Pod
+
+
+def complaints_in(
+    things: Things, services: Mapping[str, str], now_ms: int
+) -> dict[str, tuple[Complaint, ...]]:
+    """Return, for each service, why its pods do not work, strongest finding first.
+
+    ``services`` maps workload titles such as ``Deployment orders`` to service names. Other
+    workloads are left out.
+    """
+    judge = _Judge(Cluster(things, now_ms))
+    told = {service: judge.explained(title) for title, service in services.items()}
+    return {service: it for service, it in told.items() if it}
+
+
+class _Judge:
+    """Diagnoses each top-level workload in a snapshot of a namespace."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._pods = Pods(cluster)
+        self._refusals = Refusals(cluster, self._pods)
+        there = cluster.things.workloads
+        makers = [it for it in there if cluster.maker(it.metadata, it.title) == it.title]
+        self._routes = Routes(cluster, makers)
+        self._told = {it.title: self._of(it) for it in makers}
+        self._causes = Causes(cluster, self._routes, self._told)
+
+    def explained(self, title: str) -> tuple[Complaint, ...]:
+        """Return a workload's findings, preceded by their root cause if one is found."""
+        it = self._cluster.named.get(title)
+        first = self._cluster.maker(it.metadata, title) if it else ""
+        return self._causes.explained(first) if first in self._told else ()
+
+    def _of(self, maker: Thing) -> tuple[Complaint, ...]:
+        """Return the findings for one workload on its own."""
+        if maker.replicas == 0:
+            names = (it.metadata.name for it in self._routes.leading[maker.title])
+            off = Complaint(ComplaintKind.SWITCHED_OFF, maker.title, serves=True)
+            return (off,) if any(self._routes.callers[it] for it in names) else ()
+        newest = self._newest(maker)
+        pods = self._lasting(maker, newest.replicas)
+        well = [it for it in pods if self._cluster.works(it)]
+        new = [it for it in well if it.metadata.belongs_to(newest.metadata.uid)]
+        told = [(why, self._cluster.since_ms(it)) for it in pods if (why := self._pods.why(it))]
+        if newest.replicas is None or len(new) < newest.replicas:
+            told += self._refusals.of(maker, newest)
+            idle_ms = self._cluster.idle_since_ms
+            if idle_ms and len(pods) < (newest.replicas or 1):
+                told.append((Found(ComplaintKind.NOT_CARRIED_OUT, "Controllers"), idle_ms))
+        if well:
+            ready_ms = max(map(self._cluster.since_ms, well))
+            told += [(it, ready_ms) for it in self._routes.astray(maker, well)]
+        found = []
+        for why, at_ms in told:
+            thing = why.thing if NAMED.fullmatch(why.thing) else maker.title
+            serves = bool(well) and why.kind is not ComplaintKind.FINDS_NO_POD
+            of_release = serves and not new and MEANINGS[why.kind].keeps_from_work
+            found.append(Complaint(why.kind, thing, at_ms, why.detail, serves, of_release))
+        return _merged(found)
+
+    def _lasting(self, maker: Thing, wanted: int | None) -> Sequence[Pod]:
+        """Return a workload's pods, except those that have completed or were replaced."""
+        made = self._cluster.pods[maker.title]
+        left = [it for it in made if it.status.phase != "Succeeded"]
+        there = [it for it in left if it.status.phase != "Failed" and not self._cluster.is_lost(it)]
+        if "Job" in maker.kind and not there and len(left) < len(made):
+            return ()
+        if not wanted or len(there) < wanted:
+            return left
+        # The failed pods were replaced, but a node problem or excess storage use may recur.
+        own = [ComplaintKind.OUT_OF_STORAGE]
+        own += [ComplaintKind.NODE] * all(map(self._cluster.works, there))
+        late = [it for it in left if self._cluster.is_late(self._cluster.since_ms(it) or 1 << 62)]
+        again = [it for it in late if (why := self._pods.why(it)) and why.kind in own]
+        return [it for it in left if it in there or it in again]
+
+    def _newest(self, maker: Thing) -> Thing:
+        """Return a workload's newest ReplicaSet or Job, or the workload itself if it has none."""
+        parts = [it for it in self._cluster.parts[maker.title] if it.kind in ("ReplicaSet", "Job")]
+        return max(parts, key=lambda it: (it.metadata.revision, it.made_ms), default=maker)
+
+
+def _merged(told: Iterable[Complaint]) -> tuple[Complaint, ...]:
+    """Deduplicate findings, keeping the earliest time. Sort causes before symptoms, then by age."""
+    found: dict[tuple[ComplaintKind, str], Complaint] = {}
+    for it in sorted(told, key=lambda it: it.since_ms):
+        found.setdefault((it.kind, it.thing), it)
+    return tuple(sorted(found.values(), key=_rank)[:MAX_COMPLAINTS])
+
+
+def _rank(it: Complaint) -> tuple[bool, bool, bool]:
+    """Return a finding's sort key. Node problems come after the findings that may have caused them."""
+    return not it.meaning.keeps_from_work, it.meaning.is_symptom, it.kind is ComplaintKind.NODE

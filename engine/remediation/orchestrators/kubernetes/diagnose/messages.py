@@ -1,0 +1,156 @@
+"""Parsing of Kubernetes messages that name an object or count nodes. No I/O.
+
+Text that a program, a registry or a user put into a message is ignored. Only valid object names are
+extracted, and only from known positions.
+"""
+
+import re
+from collections import Counter
+from enum import Enum
+from typing import NamedTuple
+
+from engine.consensus.cluster.findings import ComplaintKind
+
+MAX_CHARACTERS = 2_048
+"""Only this many characters of a message are parsed."""
+LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
+_NAME = r"([a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)"
+NAMED = re.compile(r"Nodes|Controllers|[A-Za-z][A-Za-z0-9]{0,39} [a-z0-9][a-z0-9.-]{0,252}")
+"""Matches a valid object title. No other text from a message may be passed on."""
+_KINDS = (
+    *("Cluster Secret Store", "Secret Store", "Cluster Issuer", "Issuer", "Secret", "Config Map"),
+    *("Persistent Volume Claim", "Persistent Volume", "Storage Class", "Resource Claim Template"),
+    *("Resource Claim", "Service Account", "Service", "Priority Class", "Runtime Class"),
+    *("Namespace", "Node"),
+)
+"""Kinds that pods depend on, longer names first. Messages spell them with spaces, as one word, or as an API path."""
+_TITLES = {it.replace(" ", "").lower(): it.replace(" ", "") for it in _KINDS}
+_OBJECT = (
+    rf"(?<![\w.-])((?i:{'|'.join(it.replace(' ', '[ -]?') for it in _KINDS)}))"
+    r"(?i:e?s)?(?:\.[a-z0-9.-]{1,100})?"
+    rf'(?: with name | "?{LABEL}"?/"?| "?){_NAME}"?'
+)
+_ABSENT = re.compile(
+    rf"{_OBJECT}:?(?: was)? (?:not found|is being deleted|does not exist)"
+    rf"|\b[Nn]o {_OBJECT} was found|\b(?:get|fetch|find|looking up|found for) {_OBJECT}(?! all)"
+)
+_KEY = re.compile(
+    rf"couldn't find key ([\w.-]{{1,253}}) in (Secret|ConfigMap) (?:{LABEL}/)?{_NAME}"
+)
+_VOLUME_KEY = re.compile(r"references non-existent (?:secret|config) key: ([\w.-]{0,252}\w)")
+_EXACT = {
+    rf"(?i:exceeded|status unknown for) quota: {_NAME}": (ComplaintKind.QUOTA, "ResourceQuota"),
+    rf'exceed limits for (?:nodepool|provisioner):? "{_NAME}"': (ComplaintKind.QUOTA, "NodePool"),
+    rf"\bnamespace {_NAME} (?:because it )?is being term": (ComplaintKind.REFUSED, "Namespace"),
+    rf'"system:serviceaccount:{LABEL}:{_NAME}" cannot ': (
+        ComplaintKind.NO_RIGHT,
+        "ServiceAccount",
+    ),
+    rf"image pull secrets \({_NAME}": (ComplaintKind.MISSING, "Secret"),
+    rf'"{_NAME}" : .*(?:not ready for|not exist)': (ComplaintKind.NO_VOLUME, "PersistentVolume"),
+}
+
+
+class Found(NamedTuple):
+    """What is wrong with a Kubernetes object."""
+
+    kind: ComplaintKind
+    thing: str = ""
+    """The object's title, or empty for the workload that owns the affected pods."""
+    detail: str = ""
+
+
+def named_in(message: str) -> Found | None:
+    """Return the object that a message reports as missing, incomplete or exhausted, or None."""
+    # The rest is text from a third-party webhook.
+    text = message[:MAX_CHARACTERS].partition("denied the request")[0]
+    for sentence, (kind, of) in _EXACT.items():
+        if found := re.search(sentence, text):
+            return Found(kind, f"{of} {found[1]}")
+    if found := _KEY.search(text):
+        return Found(ComplaintKind.MISSING, f"{found[2]} {found[3]}", f"key {found[1]}")
+    if found := _ABSENT.search(text):
+        kind_of, name = (it for it in found.groups() if it)
+        title = _TITLES[re.sub("[ -]", "", kind_of).lower()]
+        return Found(ComplaintKind.MISSING, f"{title} {name}")
+    return None
+
+
+def volume_key_in(message: str) -> str:
+    """Return the key that a volume needs and its Secret or ConfigMap lacks, or an empty string."""
+    found = _VOLUME_KEY.search(message[:MAX_CHARACTERS])
+    return f"key {found[1]}" if found else ""
+
+
+_VOLUME = re.compile(rf'(?:\bvolume(?:Mount)?|\bspec\.Name:) "{_NAME}"')
+_UNMOUNTED = re.compile(r"\bunmounted volumes=\[([a-z0-9. -]{1,1000})\]")
+
+
+def volumes_in(message: str) -> list[str]:
+    """Return the names of the volumes that a message mentions."""
+    text = message[:MAX_CHARACTERS]
+    listed = _UNMOUNTED.search(text)
+    return [*_VOLUME.findall(text), *(listed[1].split() if listed else ())]
+
+
+class Lack(Enum):
+    """Why a pod does not fit a node. Each value is a regular expression, and the first match counts."""
+
+    VOLUME = r"(?i)unbound|volume node affinity|pvc|persistentvolume|find available persistent"
+    CORDON = r"(?i)unschedulable"
+    ILL = r"taint \{node\.|(?i:were not ready|not ?ready|unreachable|had \w+ pressure|under\w+pressure)"
+    PORT = r"free ports|HostPorts|NodePorts"
+    ROOM = r"Insufficient|Too many pods|ExceedsFree|enough resource|(?i:max ?volume ?count)"
+    TAINT = r"(?i)taint"
+    WISH = ""
+    """The node does not match the pod's selector or affinity."""
+
+
+_NUMBER = re.compile(r"(?<![\w/-])(\d{1,6})(?![\w/])")
+_SHORT_OF = re.compile(r"Insufficient ([A-Za-z0-9./-]{1,63})")
+
+
+def lacks_in(message: str) -> Counter[Lack]:
+    """Count the nodes that a scheduler message rules out, by reason."""
+    text = message[:MAX_CHARACTERS].partition("preemption:")[0]
+    found: Counter[Lack] = Counter()
+    for part in re.split(r", (?![^{]*\})|available: |following predicates:+ |nodes ?: ", text):
+        number = _NUMBER.search(part)
+        lack = next(it for it in Lack if re.search(it.value, part))
+        if number or lack in (Lack.VOLUME, Lack.ROOM):
+            found[lack] += int(number[1]) if number else 1
+    return found
+
+
+def short_of(message: str) -> str:
+    """Return a note on the resource that a message reports as insufficient, or an empty string."""
+    found = _SHORT_OF.search(message[:MAX_CHARACTERS])
+    return f"too little {found[1].lower().rstrip('.')}" if found else ""
+
+
+class Says(Enum):
+    """Categories of kubelet messages. Each value is a regular expression."""
+
+    MACHINE = (
+        r"no space left on device|cannot allocate memory|input/output error|too many open files"
+        r"|read-only file system|resource temporarily unavailable"
+    )
+    """The node has run out of a resource or has a broken disk."""
+    NO_DRIVER = r"need a /sbin/mount|unknown filesystem type|registered CSI drivers|not contain driver|csi\.sock"
+    """The node lacks the driver to mount this type of volume."""
+    NO_SANDBOX = r"sandbox image|failed pulling image|/(?:containerd|crio|docker)\.sock"
+    """The node lacks the sandbox image or the container runtime."""
+    BY_NODE = r"(?i)timeout expired|timed out waiting|deadline ?exceeded|\.MountDevice failed"
+    """The node has the volume but cannot mount it."""
+    FOR_NOBODY = (
+        r"(?i:toomanyrequests)|no match(?:ing manifest| for platform)|manifest unknown|: not found"
+        r"|no such host|x509: "
+    )
+    """The image cannot be pulled with any credentials."""
+    TOOK_MUCH = r"was using (?:\d{7,20}Ki|\d{1,9}[GT]i)\b"
+    """An evicted pod used a gigabyte or more. Most pods use almost nothing."""
+
+
+def says(message: str, *any_of: Says) -> bool:
+    """Check whether a message matches any of the given patterns."""
+    return any(re.search(it.value, message[:MAX_CHARACTERS]) for it in any_of)

@@ -1,0 +1,150 @@
+"""Diagnosis of unscheduled pods and unbound volume claims from nodes and claims. No I/O."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+
+from engine.consensus.cluster.findings import ComplaintKind
+from engine.remediation.orchestrators.kubernetes.diagnose.cluster import (
+    NOT_READY,
+    STARTS_MS,
+    Cluster,
+)
+from engine.remediation.orchestrators.kubernetes.diagnose.dependencies import volume_source
+from engine.remediation.orchestrators.kubernetes.diagnose.messages import (
+    Found,
+    Lack,
+    lacks_in,
+    named_in,
+    short_of,
+)
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import Thing
+from engine.remediation.orchestrators.kubernetes.state import Pod
+from engine.remediation.orchestrators.kubernetes.value_parsing import amount
+
+CLAIM = "PersistentVolumeClaim"
+MOST = 0.85
+"""The share of a node that one pod can use. Per-node daemons take the rest."""
+
+
+class Places:
+    """Diagnoses scheduling and volume problems in a snapshot of a namespace."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+
+    def why(self, pod: Pod) -> Found | None:
+        """Return why a pod is not scheduled, or None if it was only just created."""
+        placed = pod.condition("PodScheduled")
+        told = self._cluster.said(f"Pod {pod.metadata.name}")
+        # The condition is current, but events may be from an earlier attempt.
+        texts = [it.text for it in told if it.reason != "NotTriggerScaleUp"]
+        texts = [placed.message, *texts] if placed and placed.message else texts
+        if texts:
+            named = (it for it in map(named_in, texts) if it)
+            absent = (it for it in named if not self._cluster.is_there(it))
+            return next(absent, None) or self._by_count(pod, texts[0])
+        if self._cluster.now_ms - self._cluster.since_ms(pod) < STARTS_MS:
+            return None
+        for name in self._cluster.ill_nodes:
+            return Found(ComplaintKind.NODE, f"Node {name}", NOT_READY)
+        return Found(ComplaintKind.NOT_STARTED, "", "no scheduler has looked at it")
+
+    def _by_count(self, pod: Pod, text: str) -> Found | None:
+        """Return the reason that rules out the most nodes, ignoring control-plane nodes."""
+        lacks, nodes = lacks_in(text), [*self._cluster.nodes.values()]
+        if lacks[Lack.CORDON] and nodes and not any(it.spec.get("unschedulable") for it in nodes):
+            del lacks[
+                Lack.CORDON
+            ]  # The nodes were uncordoned, and the scheduler has not retried yet.
+            if not lacks.total():
+                return None
+        if lacks[Lack.VOLUME] and lacks[Lack.VOLUME] >= max(lacks.values()):
+            return self.of_claim(self.claim(pod))
+        has = [it for it in self._cluster.workers if not _is_too_small(it, pod)]
+        fitting = [it for it in has if pod.spec.node_selector.items() <= it.metadata.labels.items()]
+        ill = [it.title for it in fitting if it.metadata.name in self._cluster.ill_nodes]
+        if lacks[Lack.ILL] and (ill or not nodes or not lacks[Lack.ROOM]):
+            return Found(ComplaintKind.NODE, ill[0] if ill else "Nodes", NOT_READY)
+        closed = [it.title for it in fitting if it.spec.get("unschedulable")]
+        if lacks[Lack.CORDON] >= max(1, lacks[Lack.ROOM]) and (closed or not nodes):
+            return Found(ComplaintKind.CORDONED, closed[0] if closed else "Nodes")
+        if lacks[Lack.ROOM]:
+            sizes = [it for it in self._cluster.workers if it.status.get("allocatable")]
+            has_grown = self._has_grown(self._cluster.maker(pod.metadata, "Pod"))
+            if has_grown or (sizes and all(_is_too_small(it, pod, MOST) for it in sizes)):
+                return Found(ComplaintKind.TOO_LARGE)
+            return Found(ComplaintKind.NO_ROOM, "Nodes", short_of(text))
+        if lacks[Lack.PORT]:
+            return Found(ComplaintKind.NO_NODE_FITS, "", "its ports are taken")
+        if lacks[Lack.TAINT] and not lacks[Lack.WISH] and self._take_nobody(nodes):
+            return Found(ComplaintKind.TAINTED, self._cluster.workers[0].title)
+        return Found(ComplaintKind.NO_NODE_FITS)
+
+    def _has_grown(self, maker: str) -> bool:
+        """Check whether the newest release requests more resources than the previous one."""
+        sets = [it for it in self._cluster.parts[maker] if it.kind == "ReplicaSet"]
+        sets.sort(key=lambda it: it.metadata.revision)
+        asked: list[Mapping[str, float]] = [{}, {}, *(asked_by(it.pattern) for it in sets)]
+        return any(0 < asked[-2].get(it, 0) < wanted for it, wanted in asked[-1].items())
+
+    def _take_nobody(self, nodes: Sequence[Thing]) -> bool:
+        """Check whether all nodes are tainted and no scheduled pod tolerates a custom taint."""
+        keys = {str(one.get("key")) for it in nodes for one in it.spec.get("taints") or ()}
+        placed = (it for it in self._cluster.things.pods if it.spec.node_name)
+        tolerated = {str(one.get("key")) for it in placed for one in it.spec.tolerations or ()}
+        own = {it for it in keys & tolerated if "kubernetes.io/" not in it}
+        choosy = [it for it in nodes if it.spec.get("taints")]
+        return bool(nodes) and not own and len(nodes) in (1, len(choosy))
+
+    def source(self, pod: Pod, volumes: Sequence[str]) -> str:
+        """Return the object behind one of ``volumes``, preferring claims, or an empty string."""
+        own = {str(it.get("name")): volume_source(pod, it) for it in pod.spec.volumes}
+        found = [it for it in ((self._holders | own).get(name, "") for name in volumes) if it]
+        if not found and not own.keys() & set(volumes):
+            found = [self.claim(pod)]
+        return min(found, key=lambda it: not it.startswith(CLAIM), default="")
+
+    def claim(self, pod: Pod) -> str:
+        """Return the pod's unbound claim, or else its first claim.
+
+        If the pod lists no volumes, the claims of the namespace are considered.
+        """
+        own = [volume_source(pod, it) for it in pod.spec.volumes]
+        own = own or [it.title for it in self._cluster.kinds[CLAIM]]
+        claims = (it for it in own if it.startswith(CLAIM))
+        return min(claims, key=self.is_bound, default="")
+
+    def of_claim(self, claim: str) -> Found:
+        """Return the finding for a claim without a volume, using its events to name what is missing."""
+        if claim and self._cluster.lacks(claim):
+            return Found(ComplaintKind.MISSING, claim)
+        if not claim or self.is_bound(claim):
+            return Found(ComplaintKind.NO_VOLUME, claim)
+        named = (named_in(it.text) for it in self._cluster.said(claim))
+        absent = (it for it in named if it and it.thing != claim and not self._cluster.is_there(it))
+        return next(absent, Found(ComplaintKind.NO_VOLUME, claim, "not bound"))
+
+    def is_bound(self, claim: str) -> bool:
+        """Check whether a claim is bound to a volume."""
+        return claim in self._holders.values()
+
+    @cached_property
+    def _holders(self) -> dict[str, str]:
+        """The claim to which each volume is bound, by volume name."""
+        claims = (it for it in self._cluster.kinds[CLAIM] if it.status.get("phase") != "Pending")
+        return {str(it.spec["volumeName"]): it.title for it in claims if it.spec.get("volumeName")}
+
+
+def _is_too_small(node: Thing, pod: Pod, part: float = 1.0) -> bool:
+    has, asked = node.status.get("allocatable") or {}, asked_by(pod)
+    return any(it in has and part * amount(str(has[it])) < wanted for it, wanted in asked.items())
+
+
+def asked_by(pod: Pod) -> Mapping[str, float]:
+    """Return the sum of the resource requests of a pod's containers."""
+    found: defaultdict[str, float] = defaultdict(float)
+    for it in pod.spec.containers:
+        for name, wanted in ((it.get("resources") or {}).get("requests") or {}).items():
+            found[name] += amount(str(wanted))
+    return found

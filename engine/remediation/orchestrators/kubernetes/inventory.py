@@ -1,0 +1,167 @@
+"""Conversion of ``kubectl`` output to discovered services and contexts. No I/O."""
+
+import ipaddress
+from collections.abc import Mapping, Sequence
+from typing import Any
+from urllib.parse import urlsplit
+
+from engine.remediation.orchestrators.discovered import Found, kind_of
+from engine.remediation.orchestrators.discovery_options import Context
+from engine.remediation.orchestrators.kubernetes.addresses import addresses, leading_to, owners
+from engine.remediation.orchestrators.kubernetes.login import login_of
+from engine.remediation.orchestrators.kubernetes.patches import owner_in
+from engine.remediation.orchestrators.kubernetes.settings import ConfigMaps, texts_in, told_in
+from engine.remediation.orchestrators.telemetry_names import names_in
+
+__all__ = ["KINDS", "Context", "context_of", "is_near", "is_of_the_cluster", "services"]
+
+KINDS = (
+    "deployments.apps,statefulsets.apps,daemonsets.apps,cronjobs.batch,jobs.batch,"
+    "replicationcontrollers,services,ingresses.networking.k8s.io"
+)
+"""The kinds that discovery reads. It also reads ConfigMaps, but never Secrets."""
+OURS = "incident-commander"
+"""The Deployment that ``main.py connect --keep`` creates. The swarm does not monitor itself."""
+_BEGIN = ("kube-", "openshift", "gke-", "gmp-", "aks-", "amazon-", "cattle-")
+_ITS_OWN = ("local-path-storage", "kubernetes-dashboard")
+
+_WAYS = ("Service", "Ingress", "Node")
+"""Kinds that route traffic to workloads."""
+MORE_REPLICAS = 2
+"""How many replicas a Deployment may gain under overload, beyond its count at discovery."""
+
+
+def context_of(config: Mapping[str, Any]) -> Context | None:
+    """Return the context in the output of ``kubectl config view --minify``, or None."""
+    name = config.get("current-context") or ""
+    contexts = config.get("contexts") or ()
+    context = next((it.get("context") or {} for it in contexts if it.get("name") == name), None)
+    if context is None:
+        return None
+    clusters = config.get("clusters") or ()
+    wanted = context.get("cluster")
+    cluster = next((it.get("cluster") or {} for it in clusters if it.get("name") == wanted), {})
+    server = urlsplit(str(cluster.get("server", ""))).hostname or "an unknown server"
+    user = context.get("user") or ""
+    users = {it.get("name"): it.get("user") or {} for it in config.get("users") or ()}
+    namespace = context.get("namespace") or "default"
+    return Context(name, namespace, server, user, login_of(users.get(user, {})))
+
+
+def is_near(host: str) -> bool:
+    """Check whether ``host`` is this machine."""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host in {"", "localhost"}
+
+
+def services(
+    listed: Mapping[str, Any], context: Context, maps: ConfigMaps | None = None
+) -> tuple[Found, ...]:
+    """Return a service for each user workload in the output of ``kubectl get … -o json``.
+
+    ``maps`` holds the ConfigMaps from which the workloads get their settings.
+    """
+    items = [it for it in listed.get("items") or () if isinstance(it, Mapping)]
+    ways = [it for it in items if it.get("kind") in _WAYS]
+    shared = owners(ways)
+    return tuple(
+        _service(it, ways, shared, context, maps or {}) for it in items if _is_of_people(it)
+    )
+
+
+def is_of_the_cluster(namespace: str) -> bool:
+    """Check whether a namespace belongs to the cluster itself, by common naming conventions."""
+    return namespace in _ITS_OWN or namespace.startswith(_BEGIN) or namespace.endswith("-system")
+
+
+def _is_of_people(item: Mapping[str, Any]) -> bool:
+    """Check whether an object is a top-level workload that has not completed."""
+    metadata, kind = item["metadata"], item.get("kind")
+    if kind in _WAYS or metadata["name"] == OURS:
+        return False
+    if kind == "ReplicationController":
+        return not metadata.get(
+            "ownerReferences"
+        )  # An owned one is a revision of another workload.
+    if kind != "Job":
+        return True
+    status = item.get("status") or {}
+    return not metadata.get("ownerReferences") and not status.get("completionTime")
+
+
+def _service(
+    workload: Mapping[str, Any],
+    ways: Sequence[Mapping[str, Any]],
+    shared: Mapping[str, int],
+    context: Context,
+    maps: ConfigMaps,
+) -> Found:
+    kind, name = str(workload.get("kind")), str(workload["metadata"]["name"])
+    namespace = str(workload["metadata"].get("namespace", context.namespace))
+    spec = workload["spec"]
+    template = (spec["jobTemplate"]["spec"] if kind == "CronJob" else spec)["template"]
+    labels = (template.get("metadata") or {}).get("labels") or {}
+    image = str(template["spec"]["containers"][0].get("image", ""))
+    program = image.rpartition("/")[2].partition(":")[0]
+    is_job = kind in {"Job", "CronJob"}
+    resource: dict[str, str | int] = {
+        "type": "kubernetes",
+        "context": context.name,
+        "namespace": namespace,
+        "deployment": name,
+    }
+    if kind != "Deployment":
+        resource["kind"] = kind
+    elif _may_grow(workload, program):
+        resource["most_replicas"] = spec["replicas"] + MORE_REPLICAS
+    fronts = [it for it in ways if _leads_to(it, namespace, labels)]
+    names = (name, *(it["metadata"]["name"] for it in fronts))
+    return Found(
+        name=name,
+        place=f"kubernetes {namespace}",
+        resource=resource,
+        state=_done(workload) if is_job else _state(workload),
+        program=program,
+        hosts=(*names, *(f"{it}.{namespace}" for it in names)),
+        told=told_in(template["spec"], namespace, maps),
+        aliases=names_in(texts_in(template["spec"], namespace, maps)),
+        job=is_job,
+        addresses=() if is_job else addresses(workload, fronts, ways),
+        leading=tuple(leading_to(fronts, shared)),
+    )
+
+
+def _may_grow(workload: Mapping[str, Any], program: str) -> bool:
+    """Check whether adding a pod is safe: the workload has several, is stateless and not GitOps."""
+    volumes = workload["spec"]["template"]["spec"].get("volumes") or ()
+    keeps_data = any("persistentVolumeClaim" in it for it in volumes) or kind_of(program)[1]
+    several = workload["spec"].get("replicas", 1) > 1
+    return several and not keeps_data and not owner_in(workload["metadata"])
+
+
+def _leads_to(service: Mapping[str, Any], namespace: str, labels: Mapping[str, str]) -> bool:
+    is_here = service["metadata"].get("namespace", namespace) == namespace
+    if service.get("kind") != "Service" or not is_here:
+        return False
+    selector = (service.get("spec") or {}).get("selector") or {}
+    return bool(selector) and all(labels.get(key) == value for key, value in selector.items())
+
+
+def _done(job: Mapping[str, Any]) -> str:
+    """Return a description of a job's state, or an empty string while it is running."""
+    status = job.get("status") or {}
+    if status.get("active"):
+        return ""
+    has_begun = any(status.get(it) for it in ("lastScheduleTime", "startTime"))
+    return "has done its work" if has_begun else "has not run yet"
+
+
+def _state(workload: Mapping[str, Any]) -> str:
+    status, spec = workload.get("status") or {}, workload["spec"]
+    wanted = status.get("desiredNumberScheduled", spec.get("replicas", 1))
+    ready = status.get("numberReady", status.get("readyReplicas", 0))
+    if not wanted:
+        return "stopped"
+    return "" if ready >= wanted else f"{ready} of {wanted} ready"

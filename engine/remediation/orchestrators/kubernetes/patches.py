@@ -1,0 +1,146 @@
+"""Checks whether a Deployment may be changed, and the patches that change it. No I/O."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+import msgspec
+
+from engine.core.types import Action, Deploy, RestartService
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.releases import (
+    RESTARTED,
+    release_of,
+    without_marks,
+)
+from engine.remediation.orchestrators.kubernetes.rollouts import Rollout
+from engine.remediation.orchestrators.kubernetes.state import ORDER, Deployment, Template, unix_ms
+
+OURS = "incident-commander"
+UNPROVEN_MS = 600_000
+"""A release that is newer than this and has no working pod counts as never having worked."""
+FLUX = "flux-client-side-apply"
+"""Flux removes template fields of other managers, which would restart all pods a second time."""
+BY_LABEL = "app.kubernetes.io/instance"
+"""Argo CD may track ownership by this label alone, but other tools set it too."""
+_OWNERS = {
+    "argocd.argoproj.io/tracking-id": "Argo CD",
+    "argocd.argoproj.io/instance": "Argo CD",
+    "kustomize.toolkit.fluxcd.io/name": "Flux",
+    "helm.toolkit.fluxcd.io/name": "Flux",
+}
+
+
+def marked(deployment: Deployment, managers: Iterable[str]) -> Deployment:
+    """Return ``deployment`` with Argo CD's annotation if Argo CD is among its field managers."""
+    if not any(it.startswith("argocd") for it in managers):
+        return deployment
+    metadata = deployment.metadata
+    annotations = {**metadata.annotations, "argocd.argoproj.io/instance": metadata.labels[BY_LABEL]}
+    metadata = msgspec.structs.replace(metadata, annotations=annotations)
+    return msgspec.structs.replace(deployment, metadata=metadata)
+
+
+def owner_of(deployment: Deployment) -> str:
+    """Return the GitOps tool that would revert changes to ``deployment``, or an empty string."""
+    metadata = deployment.metadata
+    return owner_in({"labels": metadata.labels, "annotations": metadata.annotations})
+
+
+def owner_in(metadata: Mapping[str, Any]) -> str:
+    """Return the GitOps tool that raw API ``metadata`` names, or an empty string."""
+    marks = {**(metadata.get("labels") or {}), **(metadata.get("annotations") or {})}
+    return next((owner for mark, owner in _OWNERS.items() if mark in marks), "")
+
+
+def manager_for(deployment: Deployment) -> str:
+    """Return the field manager name to use when patching ``deployment``."""
+    return FLUX if owner_of(deployment) == "Flux" else OURS
+
+
+def objection_to(
+    rollout: Rollout, action: Action, binding: Kubernetes, now_ms: int | None = None
+) -> str:
+    """Return why ``action`` is left to an operator, with the next step, or an empty string."""
+    rollouts = f"{' '.join(binding.kubectl)} rollout"
+    name = binding.workload
+    if rollout.deployment.spec.paused:
+        return f"its rollout is paused; when you have done with it: {rollouts} resume {name}"
+    if rollout.by_hand:
+        why = "" if binding.is_left_alone else ", by its strategy OnDelete"
+        return f"its new pods come when you delete the old ones{why}; see {name}"
+    if rollout.is_unheeded:
+        lease = "describe lease kube-controller-manager --namespace=kube-system"
+        see = f"{' '.join(binding.anywhere)} {lease}"
+        return f"no controller of the cluster has carried out its last change yet; see {see}"
+    if rollout.is_under_way:
+        return f"another rollout is under way; see {rollouts} status {name}, or: {rollouts} undo {name}"
+    live = release_of(rollout.deployment.spec.template)
+    # A workload that never ran has no known release.
+    if not isinstance(action, Deploy) and action.generation.release not in ("", live):
+        return "another release was put live just now"
+    if isinstance(action, RestartService):
+        if now_ms is not None and _would_hide(rollout, now_ms):
+            return f"its release is new, and has not worked; {rollouts} undo {name} leads to the one before"
+        return ""
+    owner = owner_of(rollout.deployment)
+    if owner:
+        return (
+            f"{owner} would undo it; revert the change in its repository, or suspend {owner} first"
+        )
+    if template_of(rollout, action.to_release) is None:
+        return f"the cluster keeps no revision with {action.to_release}; deploy it anew"
+    return ""
+
+
+def _would_hide(rollout: Rollout, now_ms: int) -> bool:
+    """Check whether a restart would make ``rollout undo`` return to a release that does not work.
+
+    Each restart creates a revision, and operators usually go back by one.
+    """
+    live = release_of(rollout.deployment.spec.template)
+    releases = [release_of(it.spec.template) for it in rollout.sets]
+    if any(it.serves for it in rollout.pods) or set(releases) <= {live}:
+        return False
+    made = (it.metadata.creation_timestamp for it in rollout.sets)
+    since = min(at for at, of in zip(made, releases, strict=True) if of == live)
+    return now_ms - unix_ms(since) < UNPROVEN_MS
+
+
+def template_of(rollout: Rollout, release: str) -> Template | None:
+    """Return the pod template of ``release``, or None if the cluster no longer has it."""
+    templates = (it.spec.template for it in reversed(rollout.sets))
+    return next((without_marks(it) for it in templates if release_of(it) == release), None)
+
+
+def wanted_template(rollout: Rollout, action: Action, now: str) -> Template:
+    """Return the pod template that ``action`` should deploy. A restart is stamped with ``now``."""
+    if isinstance(action, RestartService):
+        template = rollout.deployment.spec.template
+        metadata = template.get("metadata") or {}
+        annotations = {**(metadata.get("annotations") or {}), RESTARTED: now}
+        return {**template, "metadata": {**metadata, "annotations": annotations}}
+    earlier = template_of(rollout, action.to_release)
+    assert earlier is not None, "an objection says so"
+    return earlier
+
+
+def patch(
+    deployment: Deployment, before: Mapping[str, Any], after: Mapping[str, Any], order: str
+) -> list[dict[str, Any]]:
+    """Return a JSON patch (RFC 6902) that fails if the template was changed meanwhile.
+
+    The patch does not touch the number of replicas.
+    """
+    marks = "/metadata/annotations"
+    # A StatefulSet may have no annotations map, so create it before adding to it.
+    none: list[dict[str, Any]] = [
+        {"op": "test", "path": marks, "value": None},
+        {"op": "add", "path": marks, "value": {}},
+    ]
+    return [
+        {"op": "test", "path": "/metadata/uid", "value": deployment.metadata.uid},
+        {"op": "test", "path": "/spec/template", "value": before},
+        {"op": "replace", "path": "/spec/template", "value": after},
+        *([] if deployment.metadata.annotations else none),
+        {"op": "add", "path": f"{marks}/{ORDER.replace('/', '~1')}", "value": order},
+    ]

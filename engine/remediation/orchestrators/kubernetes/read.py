@@ -1,0 +1,331 @@
+"""Reading of the state of Kubernetes workloads, with one ``kubectl`` call for each namespace."""
+
+import asyncio
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import UTC, datetime
+
+import msgspec
+import structlog
+
+from engine.consensus.cluster.findings import Complaint
+from engine.core.lifecycle import Phase
+from engine.remediation.orchestrators import tools
+from engine.remediation.orchestrators.custom_parameters import replicas_dial
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.diagnose.findings import complaints_in
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import things_in
+from engine.remediation.orchestrators.kubernetes.jobs import ASKED, looks_in
+from engine.remediation.orchestrators.kubernetes.kubectl_errors import is_cut_short, why_silent
+from engine.remediation.orchestrators.kubernetes.rollouts import (
+    Rollout,
+    Unheeded,
+    look_from_kubernetes,
+    unheeded_in,
+    workloads_in,
+)
+from engine.remediation.orchestrators.kubernetes.startup import took_ms
+from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.remediation.orchestrators.tools import Refused
+
+__all__ = ["ANSWER_WITHIN_S", "Deployments", "rollout_of", "watch"]
+
+ANSWER_WITHIN_S = 15.0
+_JSON = "--output=json"
+_SETTINGS = "what programs are set to"
+_OTHERS = "whoever else works here, and who may refuse pods"
+AROUND = {
+    "events": ("events", "--field-selector=type!=Normal", _JSON),
+    "services and claims": ("services,persistentvolumeclaims", _JSON),
+    "nodes": ("nodes", _JSON),
+    "what else makes pods, leads to them or limits them": (
+        (
+            "statefulsets.apps,daemonsets.apps,limitranges,"
+            "ingresses.networking.k8s.io,networkpolicies.networking.k8s.io,"
+            "roles.rbac.authorization.k8s.io,rolebindings.rbac.authorization.k8s.io"
+        ),
+        "--show-managed-fields",
+        _JSON,
+    ),
+    _SETTINGS: ("configmaps", "--show-managed-fields", _JSON),
+    _OTHERS: (
+        (
+            "deployments.apps,replicasets.apps,replicationcontrollers,jobs.batch,cronjobs.batch,"
+            "horizontalpodautoscalers.autoscaling,"
+            "mutatingwebhookconfigurations.admissionregistration.k8s.io,"
+            "validatingwebhookconfigurations.admissionregistration.k8s.io,"
+            "clusterroles.rbac.authorization.k8s.io,clusterrolebindings.rbac.authorization.k8s.io"
+        ),
+        _JSON,
+    ),
+}
+"""Additional queries for diagnosing failing pods. Secrets are never listed, because that would expose their values."""
+AROUND_EVERY_S = 60.0
+"""Interval of the additional queries while all pods work. A Service may still lose its pods."""
+NEWS_S = 600.0
+"""A failure that has lasted longer is queried at the normal interval, because it may last weeks."""
+_REFUSED = re.compile(r'cannot list resource "([a-z]{1,60})"')
+
+log = structlog.get_logger()
+
+
+def watch(binding: Kubernetes) -> tuple[str, ...]:
+    """Return the command that prints a line whenever a pod in the namespace changes."""
+    return (*binding.kubectl, "get", "pods", "--watch-only", "--output=name")
+
+
+def source(binding: Kubernetes) -> tuple["Deployments", Sequence[str]]:
+    """Return the reader for the binding's namespace and the command that watches for changes."""
+    return (Jobs() if binding.is_job else Deployments()), watch(binding)
+
+
+class Deployments:
+    """Reads the state of all bound workloads of one namespace."""
+
+    def __init__(self) -> None:
+        self._around: dict[str, str] = {}
+        self._asked_s: dict[str, float] = {}
+        """When each additional query last ran, or else the time of the first poll."""
+        self._read_s: dict[str, float] = {}
+        """When each additional query last succeeded."""
+        self._own: frozenset[str] = frozenset()
+        """The kinds that every poll reads anyway."""
+        self._ailed = False
+        self._ailing: frozenset[str] = frozenset()
+        self._ailing_s = float("inf")
+        """When the set of failing workloads last changed."""
+        self._unread: set[str] = set()
+        self._unheeded: dict[str, Unheeded] = {}
+        self._took_ms: dict[str, int] = {}
+        """For each workload, how long its pods last took to start."""
+        self._said: dict[str, tuple[Complaint, ...]] | None = None
+        """The latest findings, or None before the first poll."""
+
+    async def look(self, bindings: Mapping[str, Kubernetes]) -> dict[str, Look | Unreadable]:
+        """Return the current state of each service in ``bindings``.
+
+        Raises:
+            Unreadable: The cluster does not respond.
+        """
+        one = next(iter(bindings.values()))
+        self._own = _without_groups(_asked(bindings.values()))
+        printed = await _printed(one, *bindings.values())
+        found = _workloads_in(printed)
+        self._unheeded = unheeded_in(found, self._unheeded, _now_ms())
+        there = {name: it for name, it in bindings.items() if (it.kind, it.deployment) in found}
+        ailing = frozenset(
+            name for name, it in there.items() if not found[it.kind, it.deployment].is_complete
+        )
+        looks = {name: self._seen(it, found[it.kind, it.deployment]) for name, it in there.items()}
+        new = ailing - self._ailing
+        if ailing != self._ailing:
+            self._ailing, self._ailing_s = ailing, asyncio.get_running_loop().time()
+        told = self._said
+        # Report a workload that has just begun to start at once. If it still fails, the next poll
+        # diagnoses it.
+        if told is None or not new or any(looks[it].phase is not Phase.STARTING for it in new):
+            told = await self._complaints(one, printed, there, ail=bool(ailing))
+            self._said = told
+        return {
+            name: msgspec.structs.replace(looks[name], complaints=told.get(name, ()))
+            if name in there
+            else _missing(binding, found)
+            for name, binding in bindings.items()
+        }
+
+    def _seen(self, binding: Kubernetes, rollout: Rollout) -> Look:
+        took = took_ms(rollout.pods) or self._took_ms.get(binding.workload, 0)
+        self._took_ms[binding.workload] = took
+        dials = replicas_dial(rollout.deployment.spec.replicas, binding.most_replicas)
+        return msgspec.structs.replace(look_from_kubernetes(rollout, took), dials=dials)
+
+    async def _complaints(
+        self, one: Kubernetes, printed: str, bindings: Mapping[str, Kubernetes], *, ail: bool
+    ) -> dict[str, tuple[Complaint, ...]]:
+        """Return, for each service, why its pods do not work."""
+        now_s = asyncio.get_running_loop().time()
+        due = [name for name in AROUND if self._is_due(name, now_s, ail=ail)]
+        told = await asyncio.gather(*(self._ask_around(one, name) for name in due))
+        for name, printed_now in zip(due, told, strict=True):
+            if printed_now:
+                self._read_s[name] = now_s
+            if printed_now or now_s - self._read_s.get(name, now_s) >= AROUND_EVERY_S:
+                self._around[name] = printed_now
+            # A single failed query does not discard the previous result.
+            self._around.setdefault(name, "")
+        self._asked_s |= dict.fromkeys(due, now_s)
+        self._ailed = ail
+        services = {f"{it.kind} {it.deployment}": name for name, it in bindings.items()}
+        around = [told for name, told in self._around.items() if ail or name != _OTHERS]
+        is_whole = bool(self._around.get(_SETTINGS)) and _SETTINGS not in self._unread
+        # Use a thread: a large namespace takes seconds, and the actuator must stay responsive.
+        unheeded = {title: it.since_ms for title, it in self._unheeded.items()}
+        texts = [printed, *around]
+        judged = asyncio.to_thread(
+            _judged, texts, services, _now_ms(), is_whole=is_whole, unheeded=unheeded
+        )
+        why, dropped = await judged
+        self._say("objects", f"{dropped} of them are strange" if dropped else "")
+        return why
+
+    def _is_due(self, name: str, now_s: float, *, ail: bool) -> bool:
+        """Check whether an additional query is due: once a minute, or every poll for a new failure.
+
+        ConfigMaps may be megabytes, so they are read when a failure begins and then once a minute.
+        Other workloads and webhooks are read only while pods fail, and at most once a minute.
+        """
+        if name == _OTHERS:
+            return ail and now_s - self._asked_s.get(name, -AROUND_EVERY_S) >= AROUND_EVERY_S
+        is_news = ail and now_s - self._ailing_s < NEWS_S
+        if is_news and not (self._ailed and name == _SETTINGS):
+            return True
+        return now_s - self._asked_s.setdefault(name, now_s) >= AROUND_EVERY_S
+
+    async def _ask_around(self, one: Kubernetes, name: str) -> str:
+        """Run an additional query. Return an empty string if it fails, since it is optional."""
+        asked, *flags = AROUND[name]
+        kinds = [it for it in asked.split(",") if _without_groups(it).isdisjoint(self._own)]
+        try:
+            said = await tools.run((*one.kubectl, "get", ",".join(kinds), *flags), ANSWER_WITHIN_S)
+        except Unreadable as error:
+            self._say(name, str(error))
+            return ""
+        refused = ", ".join(dict.fromkeys(_REFUSED.findall(said.errors)))
+        self._say(name, f"it may not list {refused}" if refused else said.why)
+        return said.output  # If only some kinds are readable, this contains those.
+
+    def _say(self, name: str, why: str) -> None:
+        """Log once that ``name`` cannot be read. An empty ``why`` resets that."""
+        if why and name not in self._unread:
+            mend = "main.py connect --rights"
+            log.warning("cluster_unread", what=name, why=why, mend=mend)
+        (self._unread.add if why else self._unread.discard)(name)
+
+
+class Jobs(Deployments):
+    """Reads the state of all bound Jobs and CronJobs of one namespace."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._told: dict[str, tuple[Complaint, ...]] = {}
+        self._told_of: object = None
+        self._told_s = 0.0
+
+    async def look(self, bindings: Mapping[str, Kubernetes]) -> dict[str, Look | Unreadable]:
+        """Return the current state of each service in ``bindings``.
+
+        Raises:
+            Unreadable: The cluster does not respond.
+        """
+        one = next(iter(bindings.values()))
+        self._own = _without_groups(ASKED)
+        argv = (*one.kubectl, "get", ASKED)
+        said = await tools.run((*argv, "--output=json"), ANSWER_WITHIN_S)
+        if said.code:
+            raise Unreadable(why_silent(said.why), " ".join(argv))
+        looks = looks_in(said.output, bindings)
+        ill = {
+            name: bindings[name]
+            for name, it in looks.items()
+            if not it.alive and it.phase is not Phase.ENDED
+        }
+        # A Job stays failed until the next one runs, perhaps for a day, so do not diagnose it on
+        # every poll.
+        now_s, seen = asyncio.get_running_loop().time(), (hash(said.output), *ill)
+        if seen != self._told_of or now_s - self._told_s >= AROUND_EVERY_S:
+            told = await self._complaints(one, said.output, ill, ail=True) if ill else {}
+            # Findings about an earlier Job do not apply to a new one that is only starting.
+            self._told = {
+                name: tuple(
+                    it
+                    for it in said
+                    if looks[name].phase is not Phase.STARTING
+                    or it.since_ms >= looks[name].started_ms
+                )
+                for name, said in told.items()
+            }
+            self._told_of, self._told_s = seen, now_s
+        return {
+            name: msgspec.structs.replace(looks[name], complaints=self._told.get(name, ()))
+            if name in looks
+            else _missing(binding, {})
+            for name, binding in bindings.items()
+        }
+
+
+def _now_ms() -> int:
+    return round(datetime.now(UTC).timestamp() * 1_000)
+
+
+def _judged(
+    printed: Sequence[str],
+    services: Mapping[str, str],
+    now_ms: int,
+    *,
+    is_whole: bool,
+    unheeded: Mapping[str, int],
+) -> tuple[dict[str, tuple[Complaint, ...]], int]:
+    """Return the findings for each service, and the number of objects that were skipped."""
+    things = msgspec.structs.replace(
+        things_in(filter(None, printed)), is_whole=is_whole, unheeded=unheeded
+    )
+    try:
+        return complaints_in(things, services, now_ms), things.dropped
+    except (AttributeError, KeyError, TypeError, ValueError):
+        # An object has an unexpected structure. The state of the pods is still known.
+        return {}, things.dropped + 1
+
+
+def _asked(bindings: Iterable[Kubernetes]) -> str:
+    """Return the kinds to query for the bound workloads, including their pods and revisions."""
+    asked = "deployments,replicasets,pods"
+    kinds = {it.kind for it in bindings}
+    if not kinds.isdisjoint(("StatefulSet", "DaemonSet")):
+        asked += ",statefulsets,daemonsets,controllerrevisions"
+    return f"{asked},replicationcontrollers" if "ReplicationController" in kinds else asked
+
+
+def _without_groups(asked: str) -> frozenset[str]:
+    """Return the kinds without their API groups, such as ``jobs`` for ``jobs.batch``."""
+    return frozenset(it.partition(".")[0] for it in asked.split(","))
+
+
+async def _printed(one: Kubernetes, *bindings: Kubernetes) -> str:
+    """Return the ``kubectl get`` output for the bound kinds of workload, with pods and revisions."""
+    argv = (*one.kubectl, "get", _asked(bindings or (one,)))
+    try:
+        said = await tools.run((*argv, "--output=json"), ANSWER_WITHIN_S)
+        if said.code and is_cut_short(said.errors):
+            said = await tools.run((*argv, "--chunk-size=0", "--output=json"), ANSWER_WITHIN_S)
+    except Unreadable as error:
+        raise Unreadable(why_silent(str(error)), error.mend) from None
+    if said.code:
+        raise Unreadable(why_silent(said.why), " ".join(argv))
+    return said.output
+
+
+def _workloads_in(printed: str) -> dict[tuple[str, str], Rollout]:
+    try:
+        return workloads_in(printed)
+    except msgspec.DecodeError as error:
+        raise Unreadable(f"kubectl says what cannot be read: {error}") from None
+
+
+async def rollout_of(binding: Kubernetes) -> Rollout:
+    """Return the current state of a workload with its pods and revisions.
+
+    Raises:
+        Refused: There is no such workload.
+        Unreadable: The cluster does not respond.
+    """
+    found = _workloads_in(await _printed(binding))
+    if (binding.kind, binding.deployment) not in found:
+        raise Refused(str(_missing(binding, found)))
+    return found[binding.kind, binding.deployment]
+
+
+def _missing(binding: Kubernetes, found: Mapping[tuple[str, str], Rollout]) -> Unreadable:
+    kind, name = binding.kind, binding.deployment
+    names = ", ".join(sorted(it for of, it in found if of == kind)[:20]) or "none"
+    why = f"namespace {binding.namespace} has no {kind} {name!r}; it has {names}"
+    return Unreadable(why, " ".join((*binding.kubectl, "get", f"{kind.lower()}s")))

@@ -1,0 +1,137 @@
+"""RBAC manifests for an account that reads namespaces and changes only bound workloads. No I/O."""
+
+import json
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.permission import ACCOUNT, Right
+
+__all__ = ["rights", "role", "role_for", "without_rights"]
+
+_ACCOUNT = """apiVersion: v1
+kind: ServiceAccount
+metadata: {{name: {account}, namespace: {home}}}
+---
+"""
+_IN_EACH = """apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{name: {account}, namespace: {namespace}}}
+rules:
+{workloads}  - {{apiGroups: [apps], resources: [deployments, replicasets, statefulsets, daemonsets], verbs: [list]}}
+  - {{apiGroups: [batch], resources: [cronjobs, jobs], verbs: [list]}}
+  - {{apiGroups: [""], resources: [pods], verbs: [get, list, watch]}}
+  - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
+  - {{apiGroups: [""], resources: [events, services, persistentvolumeclaims, replicationcontrollers], verbs: [list]}}
+  - {{apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list]}}
+  - {{apiGroups: [""], resources: [limitranges, configmaps], verbs: [list]}}
+  - {{apiGroups: [networking.k8s.io], resources: [ingresses, networkpolicies], verbs: [list]}}
+  - {{apiGroups: [rbac.authorization.k8s.io], resources: [roles, rolebindings], verbs: [list]}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{name: {account}, namespace: {namespace}}}
+roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: Role, name: {account}}}
+subjects: [{{kind: ServiceAccount, name: {account}, namespace: {home}}}]
+---
+"""
+_OF_ALL = """# What belongs to no namespace. Without this right it is left out, and the rest works.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {{name: {account}}}
+rules:
+  - {{apiGroups: [""], resources: [nodes, namespaces], verbs: [list]}}
+  - {{apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles, clusterrolebindings], verbs: [list]}}
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+    verbs: [list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {{name: {account}-of-{home}}}
+roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {account}}}
+subjects: [{{kind: ServiceAccount, name: {account}, namespace: {home}}}]
+"""
+
+
+_ON_EACH = """  - {{apiGroups: [apps], resources: [{kind}s], verbs: [get, list, watch]}}
+  - {{apiGroups: [apps], resources: [{kind}s], resourceNames: {names}, verbs: [patch]}}"""
+_ON_COUNTED = "  - {apiGroups: [apps], resources: [controllerrevisions], verbs: [list]}"
+_ON_STUCK = '  - {{apiGroups: [""], resources: [pods], resourceNames: {names}, verbs: [delete]}}'
+MOST_NAMED = 10
+"""Number of a StatefulSet's pods that may be deleted. It would wait forever for a failing one."""
+
+
+def rights(bindings: Iterable[Kubernetes], _user: str) -> Iterator[Right]:
+    """Yield the permissions needed in each cluster. One account covers all its namespaces."""
+    found: dict[str, list[Kubernetes]] = {}
+    for it in bindings:
+        found.setdefault(it.context, []).append(it)
+    for here in found.values():
+        kinds = " and ".join(
+            f"{it}s" for it in dict.fromkeys(it.kind for it in here if not it.is_left_alone)
+        )
+        done = f"restart, roll back and scale {kinds}" if kinds else "watch workloads"
+        places = list(dict.fromkeys(it.namespace for it in here))
+        # ``kubectl apply --namespace`` rejects objects of other namespaces.
+        kubectl = here[0].kubectl if len(places) == 1 else here[0].anywhere
+        what = f"{done} of {' and '.join(places)}"
+        yield Right(what, " ".join((*kubectl, "apply", "-f", "-")), role_for(here))
+
+
+def without_rights(bindings: Iterable[Kubernetes]) -> Iterator[str]:
+    """Yield the commands that remove the permissions that were granted for ``bindings``."""
+    places = {it.kubectl: it for it in bindings}
+    clusters: dict[tuple[str, ...], list[str]] = {}
+    for kubectl, it in places.items():
+        clusters.setdefault(it.anywhere, []).append(it.namespace)
+        own = ("delete", "serviceaccount,role,rolebinding", ACCOUNT, "--ignore-not-found")
+        yield shlex.join((*kubectl, *own))
+    for kubectl, homes in clusters.items():
+        # The account may be in any of these namespaces, depending on which was discovered first.
+        bound = (f"clusterrolebinding/{ACCOUNT}-of-{home}" for home in homes)
+        all_of_it = ("delete", f"clusterrole/{ACCOUNT}", *bound, "--ignore-not-found")
+        yield shlex.join((*kubectl, *all_of_it))
+
+
+def role(namespace: str, deployments: Iterable[str]) -> str:
+    """Return an account and a Role that reads a namespace and changes only ``deployments``."""
+    return _roles({namespace: {"deployment": deployments}}, namespace)
+
+
+def role_for(bindings: Sequence[Kubernetes], home: str = "") -> str:
+    """Return an account and Roles for workloads of any kind, in one or more namespaces.
+
+    The account is created in ``home``, or else in the namespace of the first binding.
+    """
+    names: dict[str, dict[str, list[str]]] = {}
+    for it in bindings:
+        own = names.setdefault(it.namespace, {})
+        if not it.is_left_alone:
+            own.setdefault(it.kind.lower(), []).append(it.deployment)
+    return _roles(names, home or bindings[0].namespace)
+
+
+def _roles(places: Mapping[str, Mapping[str, Iterable[str]]], home: str) -> str:
+    """Return the manifests for one account and its Role in each namespace of ``places``."""
+    own = [
+        _IN_EACH.format(account=ACCOUNT, namespace=place, home=home, workloads=_rules(workloads))
+        for place, workloads in places.items()
+    ]
+    first, last = (it.format(account=ACCOUNT, home=home) for it in (_ACCOUNT, _OF_ALL))
+    return "".join((first, *own, last))
+
+
+def _rules(workloads: Mapping[str, Iterable[str]]) -> str:
+    """Return the RBAC rules for the workloads of one namespace, which are given by kind."""
+    rules = [
+        _ON_EACH.format(kind=kind, names=json.dumps(sorted(set(names))))
+        for kind, names in workloads.items()
+    ]
+    if workloads.keys() - {"deployment"}:
+        rules.append(_ON_COUNTED)
+    sets = sorted(set(workloads.get("statefulset", ())))
+    if sets:
+        pods = [f"{name}-{number}" for name in sets for number in range(MOST_NAMED)]
+        rules.append(_ON_STUCK.format(names=json.dumps(pods)))
+    return "".join(f"{it}\n" for it in rules)

@@ -1,0 +1,86 @@
+"""Checks whether a Deployment may be scaled, and the patch that scales it. No I/O."""
+
+from typing import Any
+
+import msgspec
+
+from engine.core.types import Adjust
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.kubernetes.patches import owner_of
+from engine.remediation.orchestrators.kubernetes.rollouts import Rollout
+from engine.remediation.orchestrators.kubernetes.state import Deployment, Metadata
+
+__all__ = ["Autoscaler", "autoscalers_in", "objection_to_scaling", "scaling_patch"]
+
+
+class Target(msgspec.Struct, frozen=True):
+    """The workload that an autoscaler scales."""
+
+    kind: str = ""
+    name: str = ""
+
+
+class AutoscalerSpec(msgspec.Struct, frozen=True, rename="camel"):
+    """``spec`` of a HorizontalPodAutoscaler."""
+
+    scale_target_ref: Target = Target()
+    max_replicas: int = 0
+
+
+class Autoscaler(msgspec.Struct, frozen=True):
+    """A HorizontalPodAutoscaler."""
+
+    metadata: Metadata
+    spec: AutoscalerSpec = AutoscalerSpec()
+
+
+class _Listed(msgspec.Struct, frozen=True):
+    items: tuple[Autoscaler, ...] = ()
+
+
+def autoscalers_in(printed: str) -> tuple[Autoscaler, ...]:
+    """Parse the autoscalers in the output of ``kubectl get``.
+
+    Raises:
+        DecodeError: The output cannot be parsed.
+    """
+    return msgspec.json.decode(printed, type=_Listed).items
+
+
+def objection_to_scaling(
+    rollout: Rollout,
+    action: Adjust,
+    binding: Kubernetes,
+    autoscalers: tuple[Autoscaler, ...] | None,
+) -> str:
+    """Return why scaling is left to an operator, with the next step, or an empty string.
+
+    ``autoscalers`` are those of the namespace, or None if they cannot be read.
+    """
+    owner = owner_of(rollout.deployment)
+    if owner:
+        return f"{owner} would undo it; change replicas in its repository"
+    if autoscalers is None:
+        return "an autoscaler may set the number, which we may not see; main.py connect --rights"
+    for it in autoscalers:
+        if it.spec.scale_target_ref == Target(binding.kind, binding.deployment):
+            scaler = f"hpa/{it.metadata.name}"
+            return (
+                f"the autoscaler {it.metadata.name} sets the number, up to {it.spec.max_replicas}; "
+                f"to raise that: {' '.join(binding.kubectl)} edit {scaler}"
+            )
+    if int(action.new) < int(action.old):
+        return ""  # Scaling back down is allowed even during a rollout.
+    if rollout.deployment.spec.paused or rollout.is_under_way:
+        rollouts = f"{' '.join(binding.kubectl)} rollout"
+        return f"a rollout is paused or under way; see {rollouts} status {binding.workload}"
+    return ""
+
+
+def scaling_patch(deployment: Deployment, old: str, new: str) -> list[dict[str, Any]]:
+    """Return a JSON patch (RFC 6902) that fails if the replica count was changed meanwhile."""
+    return [
+        {"op": "test", "path": "/metadata/uid", "value": deployment.metadata.uid},
+        {"op": "test", "path": "/spec/replicas", "value": int(old)},
+        {"op": "replace", "path": "/spec/replicas", "value": int(new)},
+    ]

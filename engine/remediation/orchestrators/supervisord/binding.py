@@ -1,0 +1,54 @@
+"""The binding of a service to a supervisord program. No I/O."""
+
+import shlex
+from typing import ClassVar
+
+from engine.core.types import Action, RestartService
+from engine.remediation.orchestrators.base_binding import Bound
+
+__all__ = ["Supervisord"]
+
+
+class Supervisord(Bound, frozen=True, forbid_unknown_fields=True, tag="supervisord"):
+    """A program that a local supervisord manages."""
+
+    counts_restarts: ClassVar[bool] = False
+    ends_all: ClassVar[bool] = False
+    keeps_log: ClassVar[bool] = False
+
+    socket: str
+    """The socket path, which is ``file`` under ``[unix_http_server]`` in supervisord.conf."""
+    program: str
+    """The name shown by ``supervisorctl status``: ``program`` or ``group:program``."""
+    username: str = ""
+    password_file: str = ""
+    """A file with mode 0600 that holds the password, if ``[unix_http_server]`` requires one."""
+
+    def __post_init__(self) -> None:
+        """Validate that the paths are absolute and the credentials are complete."""
+        for field in ("socket", "password_file"):
+            path = getattr(self, field)
+            if path and not path.startswith("/"):
+                raise ValueError(f"{field} is {path!r}; write its absolute path")
+        if not self.socket or not self.program.strip():
+            raise ValueError("socket and program may not be empty")
+        if bool(self.username) != bool(self.password_file):
+            raise ValueError("username and password_file belong together: name both, or none")
+        if ":" in self.username:
+            raise ValueError("username has a colon, which HTTP cannot carry; choose another")
+
+    @property
+    def identity(self) -> str:
+        """The socket and the program. Changing the credentials does not change the identity."""
+        return f"{self.socket} {self.program}"
+
+    @property
+    def start_line(self) -> str:
+        """The ``supervisorctl`` command that starts the program."""
+        return shlex.join(("supervisorctl", "-s", f"unix://{self.socket}", "start", self.program))
+
+    def line_for(self, action: Action) -> str:
+        """Return a description of ``action``, which is sent over the socket and has no command."""
+        if isinstance(action, RestartService):
+            return f"supervisord restarts {self.program}"
+        return "nothing: supervisord knows no releases"

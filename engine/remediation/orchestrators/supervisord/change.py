@@ -1,0 +1,88 @@
+"""Restart of supervisord programs."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from xmlrpc.client import Fault
+
+from engine.core.types import Action, RestartService
+from engine.remediation.orchestrators.action_context import Effect, PastRun
+from engine.remediation.orchestrators.supervisord.binding import Supervisord
+from engine.remediation.orchestrators.supervisord.client import ask
+from engine.remediation.orchestrators.supervisord.leftovers import end_leftovers
+from engine.remediation.orchestrators.supervisord.read import names_of
+from engine.remediation.orchestrators.tools import Refused
+
+__all__ = ["change", "restart"]
+
+ALREADY_STARTED = 60
+NOT_RUNNING = 70
+LOOK_EVERY_S = 0.1
+TO_STOP_S, TO_START_S = 60, 10
+"""Fallbacks for ``stopwaitsecs`` and ``startsecs``, which old versions of supervisord do not report."""
+SPARE_S = 5.0
+
+
+async def change(binding: Supervisord, action: Action, effect: Effect) -> str:
+    """Execute ``action``. Return the failure reason, or an empty string on success.
+
+    Raises:
+        Refused: The action needs releases, which supervisord does not have.
+        Unreadable: supervisord does not respond.
+    """
+    if not isinstance(action, RestartService):
+        raise Refused("supervisord knows no releases")
+    effect.begin()
+    return await restart(binding, effect.runs)
+
+
+async def restart(binding: Supervisord, runs: Sequence[PastRun] = ()) -> str:
+    """Stop and start the program. Return the failure reason, or an empty string on success.
+
+    It is not an error if either step has already happened. supervisord kills a process that does
+    not stop, but not its children, so leftover processes of ``runs`` are killed before the start.
+
+    Raises:
+        Unreadable: supervisord does not respond.
+    """
+    to_stop_s, to_start_s = await _patience(binding)
+    try:
+        await ask(binding, "stopProcess", binding.program, False)
+    except Fault as error:
+        if error.faultCode != NOT_RUNNING:
+            return f"supervisord could not stop it: {error.faultString}"
+    with suppress(Fault):
+        # A suspended process handles the stop signal only after SIGCONT. systemd does the same.
+        await ask(binding, "signalProcess", binding.program, "CONT")
+    try:
+        async with asyncio.timeout(to_stop_s + SPARE_S):
+            await _until_gone(binding)
+    except TimeoutError:
+        return "supervisord could not stop it in time"
+    left_over = await end_leftovers(runs)
+    try:
+        await ask(binding, "startProcess", binding.program, within_s=to_start_s + SPARE_S)
+    except Fault as error:
+        if error.faultCode != ALREADY_STARTED:
+            return left_over or f"supervisord could not start it: {error.faultString}"
+    return left_over
+
+
+async def _until_gone(binding: Supervisord) -> None:
+    while True:
+        info = await ask(binding, "getProcessInfo", binding.program)
+        if not info["pid"] and info["statename"] != "STOPPING":
+            return
+        await asyncio.sleep(LOOK_EVERY_S)
+
+
+async def _patience(binding: Supervisord) -> tuple[int, int]:
+    """Return the program's ``stopwaitsecs`` and ``startsecs``."""
+    try:
+        programs = await ask(binding, "getAllConfigInfo")
+    except Fault:
+        programs = []
+    for it in programs:
+        if binding.program in names_of(it):
+            return it.get("stopwaitsecs", TO_STOP_S), it.get("startsecs", TO_START_S)
+    return TO_STOP_S, TO_START_S

@@ -1,0 +1,132 @@
+"""Leftover child processes of a dead program, which hold its port and block its restart.
+
+Killing a program does not kill its children. A process belongs to the program if it is in the
+program's process group and existed while the program was alive. The kernel does not reuse a group's
+ID while the group has members.
+"""
+
+import asyncio
+import os
+import signal
+from collections.abc import Container, Iterable, Sequence
+from pathlib import Path
+
+import msgspec
+
+from engine.remediation.orchestrators.action_context import PastRun
+from engine.remediation.orchestrators.user_commands import start_of
+
+LISTENS = "0A"
+"""The state of a listening socket in ``/proc/net/tcp``."""
+TO_END_S = 3.0
+LOOK_EVERY_S = 0.05
+
+
+class Process(msgspec.Struct, frozen=True):
+    """A process on this machine."""
+
+    pid: int
+    group: int
+    started_ms: int
+
+
+def left_by(runs: Iterable[PastRun], processes: Sequence[Process]) -> dict[int, list[int]]:
+    """Return the leftover PIDs of the ``runs`` that have ended, by process group. No I/O."""
+    alive = {it.pid for it in processes}
+    found = {}
+    for run in runs:
+        members = [it for it in processes if it.group == run.pid]
+        if run.pid not in alive and any(it.started_ms <= run.seen_ms for it in members):
+            found[run.pid] = sorted(it.pid for it in members)
+    return found
+
+
+def worth_knowing(runs: Sequence[PastRun], most: int) -> list[PastRun]:
+    """Return at most ``most`` of ``runs``: the newest, and older ones that still have leftovers."""
+    return _worth_knowing(runs, most, left_by(runs, _processes({run.pid for run in runs})))
+
+
+def _worth_knowing(runs: Sequence[PastRun], most: int, left: Container[int]) -> list[PastRun]:
+    newest = runs[-most // 2 :]
+    return [it for it in runs if it in newest or it.pid in left][-most:]
+
+
+def are_there(runs: Sequence[PastRun]) -> bool:
+    """Check whether any of the ``runs`` that have ended has leftover processes."""
+    return bool(left_by(runs, _processes({run.pid for run in runs})))
+
+
+async def end_leftovers(runs: Sequence[PastRun]) -> str:
+    """Kill the leftover processes of ``runs``.
+
+    If that is not permitted, return a message with the command that kills them. Otherwise return an
+    empty string.
+    """
+    for group, members in left_by(runs, _processes({run.pid for run in runs})).items():
+        for number in (signal.SIGTERM, signal.SIGKILL):
+            try:
+                os.killpg(group, number)
+            except ProcessLookupError:
+                break
+            except PermissionError:
+                return _in_words(members)
+            if await _is_gone(group):
+                break
+    return ""
+
+
+async def _is_gone(group: int) -> bool:
+    for _ in range(round(TO_END_S / LOOK_EVERY_S)):
+        if not any(it.group == group for it in _processes({group})):
+            return True
+        await asyncio.sleep(LOOK_EVERY_S)
+    return False
+
+
+def _in_words(members: Sequence[int]) -> str:
+    ports = sorted({port for pid in members for port in _ports_of(pid)})
+    held = f"port {ports[0]} is held by pid {members[0]}" if ports else f"pid {members[0]} goes on"
+    return f"{held}, left over from the run that died; run: sudo kill {' '.join(map(str, members))}"
+
+
+def _processes(groups: Container[int]) -> list[Process]:
+    """Return the live leaders and members of the process ``groups``, without zombies."""
+    found = []
+    for entry in Path("/proc").iterdir():
+        if not entry.name.isdigit():
+            continue
+        try:
+            state, _, group = _text(entry / "stat").rpartition(")")[2].split()[:3]
+        except (OSError, ValueError):
+            continue
+        pid = int(entry.name)
+        if state not in {"Z", "X"} and (int(group) in groups or pid in groups):
+            found.append(Process(pid, int(group), start_of(pid)[1]))
+    return found
+
+
+def _text(path: Path) -> str:
+    """Read a ``/proc`` file, tolerating process names that are not valid UTF-8."""
+    return path.read_text(errors="replace")
+
+
+def _ports_of(pid: int) -> list[int]:
+    """Return the TCP ports on which a process listens, as far as they are visible."""
+    try:
+        links = {_target_of(it) for it in Path(f"/proc/{pid}/fd").iterdir()}
+        tables = [Path(f"/proc/{pid}/net/{it}").read_text() for it in ("tcp", "tcp6")]
+    except OSError:
+        return []
+    rows = [line.split() for table in tables for line in table.splitlines()[1:]]
+    return [
+        int(row[1].rpartition(":")[2], 16)
+        for row in rows
+        if row[3] == LISTENS and f"socket:[{row[9]}]" in links
+    ]
+
+
+def _target_of(descriptor: Path) -> str:
+    try:
+        return str(descriptor.readlink())
+    except OSError:
+        return ""  # The descriptor was closed meanwhile.

@@ -1,0 +1,59 @@
+"""The binding of a service to a systemd unit. No I/O."""
+
+import re
+import shlex
+
+from engine.core.types import Action, RestartService
+from engine.remediation.orchestrators.base_binding import Bound
+from engine.remediation.orchestrators.names import check_name
+
+__all__ = ["Systemd"]
+
+_UNIT = re.compile(r"[A-Za-z0-9_][A-Za-z0-9:_.@\\-]{0,255}")
+
+
+class Systemd(Bound, frozen=True, forbid_unknown_fields=True, tag="systemd"):
+    """A systemd unit on this machine."""
+
+    unit: str
+    """The unit name, as shown by ``systemctl status``."""
+    user: bool = False
+    """Whether it is a user unit, which is managed with ``systemctl --user``."""
+    release_link: str = ""
+    """The symlink to the live release's directory. A rollback points it to a sibling directory."""
+
+    def __post_init__(self) -> None:
+        """Validate the unit name and the symlink path."""
+        check_name("unit", self.unit, _UNIT, "orders.service")
+        if self.release_link and (
+            not self.release_link.startswith("/") or self.release_link.endswith("/")
+        ):
+            why = "write the link's absolute path, without a slash at its end"
+            raise ValueError(f"release_link is {self.release_link!r}; {why}")
+
+    @property
+    def systemctl(self) -> tuple[str, ...]:
+        """The ``systemctl`` command for the system's or the user's systemd."""
+        return ("systemctl", "--user") if self.user else ("systemctl",)
+
+    @property
+    def read_with(self) -> tuple[str, ...]:
+        """The ``systemctl`` command, because all units of one systemd are read together."""
+        return self.systemctl
+
+    @property
+    def knows_releases(self) -> bool:
+        """Whether a ``release_link`` is configured."""
+        return bool(self.release_link)
+
+    def line_for(self, action: Action) -> str:
+        """Return the shell commands for ``action``."""
+        steps = ((*self.systemctl, verb, self.unit) for verb in ("reset-failed", "restart"))
+        restart = "; ".join(shlex.join(step) for step in steps)
+        if isinstance(action, RestartService):
+            return restart
+        if not self.release_link:
+            return "nothing: no release_link is set"
+        place = shlex.quote(self.release_link)
+        target = f'"$(dirname "$(readlink {place})")"/{shlex.quote(action.to_release)}'
+        return f"ln -sfn {target} {place}; {restart}"

@@ -1,0 +1,97 @@
+"""Conversion of ``systemctl show`` output to the services that users have added. No I/O."""
+
+import re
+from collections.abc import Iterator
+
+import msgspec
+
+from engine.remediation.orchestrators.discovered import SERVERS, Found
+
+__all__ = ["PROPERTIES", "services"]
+
+PROPERTIES = (
+    "Id", "LoadState", "ActiveState", "SubState", "Result", "Type", "MainPID", "FragmentPath",
+    "UnitFileState", "Requires", "Wants", "BindsTo", "TriggeredBy",
+)  # fmt: skip
+"""The properties to query. The command line is left out because it may contain passwords."""
+_BY_PACKAGES = ("/lib/", "/usr/lib/", "/run/")
+_WEB = {
+    "nginx", "apache", "httpd", "caddy", "haproxy", "traefik", "varnish", "envoy", "tomcat", "php-fpm",
+    "php", "squid", "lighttpd", "jetty", "grafana-server",
+}  # fmt: skip
+_DATA = {name for names in SERVERS.values() for name in names}
+_PLUMBING = re.compile(
+    r"(?:snap|cloud-|google-|amazon-|walinuxagent|systemd-|dbus|getty|ssh|cron|docker|containerd"
+    r"|supervisor|kubelet|k3s|incident-commander)[\w.@-]*\.service"
+)
+
+
+def services(printed: str, *, of_user: bool = False) -> tuple[Found, ...]:
+    """Return the services in the output of ``systemctl show --property=… '*.service'``."""
+    found = (_service(unit) for unit in _units(printed) if _is_of_people(unit))
+    return tuple(_of_user(it) for it in found) if of_user else tuple(found)
+
+
+def _of_user(service: Found) -> Found:
+    resource = {**service.resource, "user": True}
+    return msgspec.structs.replace(service, place="systemd --user", resource=resource)
+
+
+def _units(printed: str) -> Iterator[dict[str, str]]:
+    for block in re.split(r"\n\s*\n", printed.strip()):
+        yield dict(line.split("=", 1) for line in block.splitlines() if "=" in line)
+
+
+def _is_of_people(unit: dict[str, str]) -> bool:
+    name, path = unit.get("Id", ""), unit.get("FragmentPath", "")
+    if unit.get("LoadState") != "loaded" or not path or _PLUMBING.fullmatch(name):
+        return False
+    if unit.get("Type") == "oneshot":
+        # A one-shot unit that only sets up the machine is not a job to monitor.
+        return _is_timed(unit) and not path.startswith(_BY_PACKAGES)
+    if _was_never_wanted(unit):
+        return False
+    if not path.startswith(_BY_PACKAGES):
+        return True
+    # A web server or a database comes from a package but was still installed on purpose.
+    stem = name.removesuffix(".service").partition("@")[0]
+    words = set(re.split(r"[^a-z]+", stem))
+    return stem in _WEB or bool(words & (_WEB | _DATA))
+
+
+def _is_timed(unit: dict[str, str]) -> bool:
+    return ".timer" in unit.get("TriggeredBy", "")
+
+
+def _was_never_wanted(unit: dict[str, str]) -> bool:
+    is_off = unit.get("UnitFileState") in {"disabled", "masked"}
+    return is_off and unit.get("ActiveState") == "inactive"
+
+
+def _service(unit: dict[str, str]) -> Found:
+    name, pid = unit["Id"], unit.get("MainPID", "")
+    wanted = " ".join(unit.get(it, "") for it in ("Requires", "Wants", "BindsTo")).split()
+    return Found(
+        name=name.removesuffix(".service"),
+        place="systemd",
+        resource={"type": "systemd", "unit": name},
+        state=_state(unit),
+        job=unit.get("Type") == "oneshot",
+        pid=int(pid) if pid.isdigit() else 0,
+        program=name.removesuffix(".service"),
+        after=tuple(it.removesuffix(".service") for it in wanted if it.endswith(".service")),
+    )
+
+
+def _state(unit: dict[str, str]) -> str:
+    match unit.get("ActiveState"):
+        case "active" | "reloading":
+            return ""
+        case "inactive" if unit.get("Type") == "oneshot":
+            return "has done its work"
+        case "inactive":
+            return "stopped"
+        case "failed":
+            return f"down ({unit.get('Result', 'failed')})"
+        case other:
+            return str(other)

@@ -1,0 +1,73 @@
+"""Queries through the user's command-line tools and logins, with time and size limits.
+
+A tool's error output may contain URLs with passwords, so it is inspected but never shown.
+"""
+
+import asyncio
+from typing import NamedTuple
+
+from engine.core.io.command_output import MAX_BYTES, objection_to
+
+__all__ = ["WITHIN_S", "Answer", "Silent", "ask"]
+
+WITHIN_S = 10.0
+
+
+class Silent(Exception):
+    """The tool gave no usable output. The message gives the reason."""
+
+
+class Answer(NamedTuple):
+    """The exit code and output of a tool."""
+
+    code: int
+    text: str
+    complaint: str
+    """The standard error output. Search it with ``in``, but never show it."""
+
+
+async def ask(*argv: str, within_s: float = WITHIN_S) -> Answer:
+    """Run ``argv`` without a shell or a password prompt, and return its output.
+
+    Raises:
+        FileNotFoundError: The tool is not installed.
+        Silent: The tool timed out, printed too much, or could not be started.
+    """
+    try:
+        process = await asyncio.create_subprocess_exec(
+            *argv,
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.PIPE,
+            start_new_session=True,
+        )
+    except FileNotFoundError:
+        raise
+    except OSError as error:
+        raise Silent(f"{argv[0]} cannot be started: {error.strerror}") from None
+    assert process.stdout is not None
+    assert process.stderr is not None
+    try:
+        async with asyncio.timeout(within_s):
+            printed, complaint = await asyncio.gather(_read(process.stdout), _read(process.stderr))
+            code = await process.wait()
+    except TimeoutError:
+        raise Silent(f"{argv[0]} does not answer within {within_s:g} s") from None
+    finally:
+        if process.returncode is None:
+            process.kill()
+            await process.wait()
+    text = printed.decode(errors="replace")
+    objection = objection_to(text)
+    if objection:
+        raise Silent(objection)
+    return Answer(code, text, complaint.decode(errors="replace"))
+
+
+async def _read(stream: asyncio.StreamReader) -> bytes:
+    found = bytearray()
+    while data := await stream.read(1 << 16):
+        found += data
+        if len(found) > MAX_BYTES:
+            raise Silent(f"it prints more than {MAX_BYTES >> 20} MB")
+    return bytes(found)

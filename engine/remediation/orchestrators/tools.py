@@ -1,0 +1,136 @@
+"""Execution of orchestrator command-line tools, without a shell and with time and size limits.
+
+The tools get the full environment, because they need the user's contexts, tokens and login plugins.
+A tool that makes a change outlives the actuator, because interrupting it could leave a service
+stopped.
+"""
+
+import asyncio
+import os
+import resource
+import signal
+import subprocess
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import BinaryIO
+
+import msgspec
+
+from engine.core.io.command_output import MAX_BYTES, objection_to
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.user_commands import end_group, ended_within
+
+MAX_WHY = 200
+PLAIN = {"LC_ALL": "C.UTF-8", "NO_COLOR": "1", "SYSTEMD_COLORS": "0", "DOCKER_CLI_HINTS": "false"}
+"""Environment variables that make the tools' output parseable."""
+
+
+class Refused(Exception):
+    """An action was refused and nothing was changed. The message has the reason and the next step."""
+
+
+class Said(msgspec.Struct, frozen=True):
+    """The exit code and output of a tool that has finished."""
+
+    code: int
+    output: str
+    errors: str
+
+    @property
+    def why(self) -> str:
+        """A printable one-line error message, or an empty string on success."""
+        if not self.code:
+            return ""
+        lines = [line.strip() for line in self.errors.splitlines() if line.strip()]
+        lines.append(f"exit code {self.code}")
+        # Some tools print progress messages before the error.
+        line = next((it for it in lines if it.lower().startswith("error")), lines[0])
+        return "".join(letter if letter.isprintable() else " " for letter in line)[:MAX_WHY]
+
+
+async def run(
+    argv: Sequence[str], within_s: float, begun: Callable[[int], None] | None = None
+) -> Said:
+    """Run ``argv`` to completion.
+
+    Pass ``begun`` for a command that makes a change. It is called with the PID, and the command
+    keeps running if this call is cancelled.
+
+    Raises:
+        Unreadable: The tool is not installed or timed out.
+    """
+    with _in_memory() as output, _in_memory() as errors:
+        process = _start(argv, output, errors)
+        if begun is not None:
+            begun(process.pid)
+        else:
+            # Have the kernel limit a query's output. A command that makes a change prints little
+            # and must not be interrupted.
+            with suppress(ProcessLookupError):
+                resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (MAX_BYTES, MAX_BYTES))
+        try:
+            in_time = await ended_within(process.pid, within_s)
+        except asyncio.CancelledError:
+            if begun is None:
+                os.killpg(process.pid, signal.SIGKILL)
+            # Reap the process in a thread, so that it does not become a zombie.
+            threading.Thread(target=process.wait, name="tool", daemon=True).start()
+            raise
+        if not in_time:
+            await end_group(process.pid)
+            process.wait()
+            why = f"{argv[0]} did not answer within {within_s:g} s"
+            raise Unreadable(why, f"time {' '.join(argv[:2])}")
+        code = process.wait()
+        return Said(code, _text_of(output, argv), _text_of(errors, argv))
+
+
+async def ask(argv: Sequence[str], within_s: float = 10.0, mend: str = "") -> str:
+    """Run ``argv`` and return its output. ``mend`` is the command to suggest if it fails.
+
+    Raises:
+        Unreadable: The tool is not installed, failed or timed out.
+    """
+    said = await run(argv, within_s)
+    if said.code:
+        raise Unreadable(f"{argv[0]}: {said.why}", mend or " ".join(argv[:2]))
+    return said.output
+
+
+def environment() -> dict[str, str]:
+    """Return this process's environment plus the variables that make tool output plain."""
+    # The default XDG_RUNTIME_DIR lets a process without a login session find the user's systemd.
+    return {"XDG_RUNTIME_DIR": f"/run/user/{os.geteuid()}", **os.environ, **PLAIN}
+
+
+def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subprocess.Popen[bytes]":
+    try:
+        return subprocess.Popen(
+            argv,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=errors,
+            cwd="/",
+            env=environment(),
+            start_new_session=True,
+        )
+    except OSError as error:
+        why = f"{argv[0]} cannot be run: {(error.strerror or str(error)).lower()}"
+        raise Unreadable(why, f"command -v {argv[0]}") from None
+
+
+def _in_memory() -> BinaryIO:
+    """Return an anonymous in-memory file. Unlike a pipe, it never blocks either process."""
+    return os.fdopen(os.memfd_create("said", os.MFD_CLOEXEC), "w+b")
+
+
+def _text_of(file: BinaryIO, argv: Sequence[str]) -> str:
+    objection = f"it prints {MAX_BYTES >> 20} MiB or more: ask for less of it"
+    if file.seek(0, os.SEEK_END) < MAX_BYTES:
+        file.seek(0)
+        text = file.read().decode(errors="replace")
+        objection = objection_to(text)
+        if not objection:
+            return text
+    raise Unreadable(f"{argv[0]}: {objection}", f"{' '.join(argv[:2])} | wc --bytes")

@@ -1,0 +1,222 @@
+"""Execution of user-defined commands: no shell, a clean environment, time and output limits.
+
+The output of a command that makes a change is discarded, because the service that it starts
+inherits that output. A pipe would block the actuator or kill the service, and a file would keep
+growing. Such a command also outlives the actuator, because interrupting it could leave the service
+stopped.
+"""
+
+import asyncio
+import os
+import pwd
+import shlex
+import signal
+import subprocess
+import threading
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import structlog
+
+from engine.remediation.orchestrators.command.binding import Command
+from engine.remediation.orchestrators.command_safety import objection_to
+from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.remediation.orchestrators.status_parsing import look_from_command, pid_in
+
+MAX_OUTPUT_BYTES = 16_384
+TO_END_S = 2.0
+"""Time between SIGTERM and SIGKILL for a process group."""
+SEARCH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+log = structlog.get_logger()
+
+
+class TooLong(TimeoutError):
+    """A command timed out and was killed together with its process group."""
+
+
+async def look(binding: Command) -> Look:
+    """Run the status command and return the service's state.
+
+    Raises:
+        Unreadable: The command may not be run, timed out, or gave no usable result.
+    """
+    try:
+        code, output = await hear(binding.status, binding.limits.status)
+    except TooLong as error:
+        raise Unreadable(str(error), f"time {' '.join(binding.status)}") from None
+    except OSError as error:
+        why, _, mend = str(error).partition("; run: ")
+        raise Unreadable(why, mend) from None
+    pid = pid_in(output)
+    return look_from_command(code, output, {pid: start_of(pid)} if pid else {})
+
+
+async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], None]) -> int:
+    """Run ``argv`` and return its exit code. ``begun`` is called with its PID at once.
+
+    Processes that the command starts keep running. So does the command if this call is cancelled.
+
+    Raises:
+        PermissionError: The command is unsafe or may not be run.
+        TooLong: The command timed out.
+        OSError: The command cannot be started.
+    """
+    process = _start(argv, subprocess.DEVNULL)
+    begun(process.pid)
+    try:
+        in_time = await ended_within(process.pid, within_s)
+    except asyncio.CancelledError:
+        # Reap the process in a thread, so that it does not become a zombie.
+        threading.Thread(target=process.wait, name="command", daemon=True).start()
+        raise
+    if not in_time:
+        await end_group(process.pid)
+        process.wait()
+        raise TooLong(f"{argv[0]} took over {within_s:g} s")
+    return process.wait()
+
+
+async def carry_out(
+    service: str, argv: Sequence[str], within_s: float, begun: Callable[[int], None]
+) -> str:
+    """Run ``argv`` to change ``service``. Return a short failure reason, or an empty string."""
+    try:
+        code = await change(argv, within_s, begun)
+    except OSError as error:
+        log.warning("command_failed", service=service, why=str(error))
+        took_long = isinstance(error, TooLong)
+        return "the command took too long" if took_long else "the command cannot be run"
+    if code:
+        log.warning("command_failed", service=service, code=code, see_why=shlex.join(argv))
+    return "the command failed" if code else ""
+
+
+async def await_left_behind(service: str, pid: int, start: str, within_s: float) -> None:
+    """Wait for a command that outlived a previous actuator, and kill it after ``within_s``."""
+    if pid and start_of(pid)[0] == start:
+        log.warning("command_left_behind", service=service, pid=pid)
+        if not await ended_within(pid, within_s):
+            await end_group(pid)
+
+
+async def hear(argv: Sequence[str], within_s: float) -> tuple[int, str]:
+    """Run ``argv`` and return its exit code and the beginning of its output.
+
+    Raises:
+        PermissionError: The command is unsafe or may not be run.
+        TooLong: The command timed out.
+        OSError: The command cannot be started.
+    """
+    read, write = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+    heard = bytearray()
+    loop = asyncio.get_running_loop()
+    try:
+        os.set_blocking(write, True)
+        process = _start(argv, write)
+    except OSError:
+        os.close(read)
+        raise
+    finally:
+        os.close(write)
+    loop.add_reader(read, _take, read, heard)
+    in_time = False
+    try:
+        in_time = await ended_within(process.pid, within_s)
+        _take(read, heard)
+    finally:
+        loop.remove_reader(read)
+        os.close(read)
+        # A query command should start nothing, so kill any processes that it left behind.
+        _signal_group(process.pid, signal.SIGKILL)
+        process.wait()
+    if not in_time:
+        raise TooLong(f"{argv[0]} took over {within_s:g} s")
+    return process.returncode, heard.decode(errors="replace")
+
+
+def _take(read: int, heard: bytearray) -> None:
+    """Read the available output, keeping the beginning and discarding the rest."""
+    try:
+        data = os.read(read, MAX_OUTPUT_BYTES)
+    except BlockingIOError:
+        return
+    if not data:
+        asyncio.get_running_loop().remove_reader(read)
+    heard += data[: MAX_OUTPUT_BYTES - len(heard)]
+
+
+def _start(argv: Sequence[str], stdout: int) -> "subprocess.Popen[bytes]":
+    objection = objection_to(argv)
+    if objection:
+        raise PermissionError(objection)
+    return subprocess.Popen(
+        argv,
+        stdin=subprocess.DEVNULL,
+        stdout=stdout,
+        stderr=subprocess.DEVNULL,
+        cwd="/",
+        env={"PATH": SEARCH, "HOME": _home(), "LANG": "C.UTF-8"},
+        start_new_session=True,
+        umask=0o022,
+    )
+
+
+def _home() -> str:
+    try:
+        return pwd.getpwuid(os.geteuid()).pw_dir
+    except KeyError:
+        return "/"
+
+
+# --- Processes ------------------------------------------------------------------------------------
+
+
+async def ended_within(pid: int, within_s: float) -> bool:
+    """Wait up to ``within_s`` for any process to exit, and return whether it did."""
+    try:
+        descriptor = os.pidfd_open(pid)
+    except ProcessLookupError:
+        return True
+    loop = asyncio.get_running_loop()
+    ended = asyncio.Event()
+    loop.add_reader(descriptor, ended.set)
+    try:
+        async with asyncio.timeout(within_s):
+            await ended.wait()
+    except TimeoutError:
+        return False
+    finally:
+        loop.remove_reader(descriptor)
+        os.close(descriptor)
+    return True
+
+
+async def end_group(leader: int) -> None:
+    """Stop a process group with SIGTERM, and then with SIGKILL."""
+    _signal_group(leader, signal.SIGTERM)
+    await ended_within(leader, TO_END_S)
+    _signal_group(leader, signal.SIGKILL)
+
+
+def _signal_group(leader: int, number: int) -> None:
+    try:
+        os.killpg(leader, number)
+    except (ProcessLookupError, PermissionError):
+        # The group is gone or now belongs to another user, as the children of sudo do.
+        return
+
+
+def start_of(pid: int) -> tuple[str, int]:
+    """Return a process's start time as a stable kernel identifier and in Unix milliseconds.
+
+    Return an empty string and 0 if the process is gone or not visible.
+    """
+    try:
+        ticks = int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[19])
+        boot = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+        stat = Path("/proc/stat").read_text()
+    except (OSError, ValueError, IndexError):
+        return "", 0
+    since_s = next((int(it.split()[1]) for it in stat.splitlines() if it.startswith("btime ")), 0)
+    return f"{ticks} {boot}", since_s * 1_000 + ticks * 1_000 // os.sysconf("SC_CLK_TCK")

@@ -1,0 +1,116 @@
+"""The resource bindings of services, and descriptions of what each action will run. No I/O."""
+
+import shlex
+from collections.abc import Mapping
+from functools import reduce
+from operator import or_
+from typing import TYPE_CHECKING, assert_never
+
+from engine.core.aws import bindings as aws
+from engine.core.types import Action, Adjust, Knob, Repair, RestartService
+from engine.remediation.orchestrators.base_binding import Bound, fields_of
+from engine.remediation.orchestrators.command.binding import RELEASE, Command, Within
+from engine.remediation.orchestrators.docker.binding import Compose, Docker
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
+from engine.remediation.orchestrators.status_parsing import is_release
+from engine.remediation.orchestrators.supervisord.binding import Supervisord
+from engine.remediation.orchestrators.systemd.binding import Systemd
+
+__all__ = [
+    "RELEASE",
+    "Binding",
+    "Command",
+    "Compose",
+    "Docker",
+    "Kubernetes",
+    "LocalBinding",
+    "Supervisord",
+    "Systemd",
+    "Within",
+    "action_by",
+    "fields_of",
+    "grown_by",
+    "knows_releases",
+    "on_aws",
+    "on_this_machine",
+    "turned_by",
+]
+
+if TYPE_CHECKING:
+    LocalBinding = Bound
+    """Any binding in ``[resources]`` that is not on AWS."""
+else:
+    # msgspec needs a union to select the class by its tag.
+    LocalBinding = reduce(or_, (it for one in ORCHESTRATORS for it in binding_types(one)), Command)
+Binding = aws.Binding | LocalBinding
+
+
+def on_aws(resources: Mapping[str, Binding]) -> dict[str, aws.Binding]:
+    """Return the bindings in ``resources`` that are on AWS."""
+    return {name: it for name, it in resources.items() if not isinstance(it, LocalBinding)}
+
+
+def on_this_machine(resources: Mapping[str, Binding]) -> dict[str, LocalBinding]:
+    """Return the bindings in ``resources`` that the actuator manages from its own machine."""
+    return {name: it for name, it in resources.items() if isinstance(it, LocalBinding)}
+
+
+def knows_releases(binding: LocalBinding) -> bool:
+    """Check whether a service can be rolled back to an earlier release."""
+    return binding.knows_releases
+
+
+def action_by(binding: Binding, action: Action) -> str:
+    """Return the exact command or operation that ``action`` runs for ``binding``."""
+    if isinstance(binding, LocalBinding):
+        return binding.line_for(action)
+    if isinstance(action, RestartService):
+        return _restart_on_aws(binding)
+    return _release_on_aws(binding, action.to_release)
+
+
+def grown_by(binding: LocalBinding) -> LocalBinding | None:
+    """Return ``binding`` if its service may be scaled under overload, else None."""
+    return binding if binding.most_runs else None
+
+
+def turned_by(binding: Binding | None, action: Repair) -> str:
+    """Return the exact command that sets a runtime parameter, or an empty string if none does."""
+    if not isinstance(binding, LocalBinding) or not isinstance(action, Adjust):
+        return ""
+    if not is_release(action.old) or not is_release(action.new):
+        return ""  # The values come from the proposer, and a user may paste this command.
+    own = binding.own_dial(action.knob, action.about)
+    if own is not None:
+        return shlex.join(own.argv_for(action.new))
+    growing = grown_by(binding)
+    return growing.scale_line(action) if growing and action.knob is Knob.REPLICAS else ""
+
+
+def _restart_on_aws(binding: aws.Binding) -> str:
+    match binding:
+        case aws.EcsService(cluster, service):
+            return f"ECS replaces the task of {cluster}/{service}"
+        case aws.AutoScalingGroup(group):
+            return f"Auto Scaling replaces the instance of {group}"
+        case aws.SsmDocument(document, instance):
+            return f"SSM runs {document} on {instance}"
+        case aws.LambdaAlias():
+            return "nothing: a Lambda function has no runs to restart"
+        case _:
+            assert_never(binding)
+
+
+def _release_on_aws(binding: aws.Binding, release: str) -> str:
+    match binding:
+        case aws.EcsService(cluster, service):
+            return f"ECS puts {release} live in {cluster}/{service}"
+        case aws.AutoScalingGroup(group, template):
+            return f"Auto Scaling gives {group} version {release} of {template}"
+        case aws.LambdaAlias(function, alias):
+            return f"Lambda points {function}:{alias} at version {release}"
+        case aws.SsmDocument():
+            return "nothing: an SSM document knows no releases"
+        case _:
+            assert_never(binding)

@@ -1,0 +1,89 @@
+"""Detection of crash loops, in which an orchestrator keeps restarting a service. No I/O.
+
+Each retry is a new process instance that lives for about a second. A plan names one instance and
+would be outdated before the agents agreed on it, so all retries count as the first instance, and as
+down. The pause between retries is not a usable signal: Docker's grows to one minute and that of
+Kubernetes to five.
+"""
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.core.lifecycle import CLEAN, Phase, Who
+from engine.remediation.orchestrators.observed_state import Look
+
+STEADY_MS = 10_000
+"""A process that lives this long counts as stable. Docker resets its backoff after the same time."""
+DECIDES_MS = 2_000
+"""Time within which an orchestrator restarts an exited process or reports a backoff."""
+UNSEEN_MS = 30_000
+"""After a longer gap between polls, it is unknown how long the processes lived meanwhile."""
+
+
+class Tries(msgspec.Struct, frozen=True):
+    """The crash-loop state of one service, carried from poll to poll."""
+
+    first: Look
+    """The process instance that represents all retries."""
+    restarts: int
+    risen_ms: tuple[int, ...] = ()
+    """Unused. It is kept because external programs may still pass it."""
+    in_vain: int = 0
+    """Number of automatic restarts since the service was last stable."""
+    looked_ms: int = 0
+
+    def is_loop(self, now_ms: int = 0) -> bool:
+        """Check whether the service was restarted more than once without becoming stable."""
+        return self.in_vain > 1
+
+
+def judge(known: Tries | None, seen: Look, now_ms: int) -> tuple[Tries, Look]:
+    """Return the updated crash-loop state, and ``seen`` marked as down if the service is looping."""
+    if known is None or seen.restarts < known.restarts or seen.release != known.first.release:
+        return Tries(seen, seen.restarts, looked_ms=now_ms), seen
+    before = known.in_vain if now_ms - known.looked_ms <= UNSEEN_MS else 0
+    # A clean exit followed by a restart is normal, for example for a worker with a job limit.
+    rose = seen.restarts - known.restarts if seen.last_exit != CLEAN else 0
+    tries = Tries(known.first, seen.restarts, in_vain=before + rose, looked_ms=now_ms)
+    if seen.alive and now_ms - seen.started_ms >= max(STEADY_MS, _paused_ms(seen)):
+        tries = replace(tries, in_vain=0)
+    if seen.on_purpose or not tries.is_loop():
+        return replace(tries, first=seen), seen
+    how = seen.exit or seen.last_exit or "ended"
+    return tries, replace(
+        seen,
+        alive=False,
+        run=tries.first.run,
+        pid=tries.first.pid,
+        started_ms=tries.first.started_ms,
+        exit=f"{how}, restarted {seen.restarts} times",
+        # While a retry is running or has just exited, another one is still to come.
+        phase=Phase.RETRYING if seen.alive or now_ms - seen.ended_ms <= DECIDES_MS else seen.phase,
+    )
+
+
+def _paused_ms(seen: Look) -> int:
+    """Return the backoff before this retry. The process must outlive it to count as stable."""
+    return seen.started_ms - seen.ended_ms if seen.restarts and seen.ended_ms else 0
+
+
+def counted(before: Look | None, seen: Look) -> Look:
+    """Return a supervisord state with a restart count, which supervisord does not keep.
+
+    The previous exit is read from the log only while a process is new, so it is carried over for as
+    long as that process lives.
+    """
+    if before is None:
+        return seen
+    if not seen.alive:
+        return replace(seen, restarts=before.restarts)
+    if seen.run == before.run:
+        return replace(
+            seen,
+            restarts=before.restarts,
+            last_exit=before.last_exit,
+            replaced_by=before.replaced_by,
+        )
+    if seen.replaced_by is Who.ORCHESTRATOR:
+        return replace(seen, restarts=before.restarts + 1)
+    return seen

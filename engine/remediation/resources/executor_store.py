@@ -1,0 +1,169 @@
+"""The local executors' on-disk state: process instances, parameter values and action records.
+
+An action's record is written before the action runs and its outcome afterwards, so nothing runs
+twice after a crash. SQLite runs with synchronous=FULL, as in ``engine.remediation.actuator.journal``.
+"""
+
+import sqlite3
+from pathlib import Path
+
+import msgspec
+
+from engine.consensus.cluster.fleet_manifest import ReleaseChange
+from engine.core.codec import Malformed, decode, encode
+from engine.core.interfaces import ActionKey, Report
+from engine.core.io.sqlite_files import disk_error_message, is_disk_error
+from engine.core.types import Adjust, Generation
+from engine.remediation.orchestrators.custom_parameters import Stood
+from engine.remediation.resources.instances import KnownRun
+
+MAX_MARKS = 10_000
+"""Number of recent records to keep. A certificate has long expired when its record is deleted."""
+
+
+class Mark(msgspec.Struct, frozen=True):
+    """The record of an action that was started."""
+
+    before: Generation | None
+    """The process instance that was live when the action started, or else the last one."""
+    was_alive: bool
+    pid: int = 0
+    """The PID of the command that executes the action, or 0 if there is none yet."""
+    start: str = ""
+    """The kernel's identifier for the start time of that process."""
+    report: Report | None = None
+    """The outcome, or None while it is unknown."""
+
+
+class Lapse(msgspec.Struct, frozen=True):
+    """A temporary parameter change that is reverted automatically."""
+
+    turned: Adjust
+    due_ms: int
+    """When to revert the change, in Unix milliseconds."""
+
+
+class Remembered(msgspec.Struct, frozen=True):
+    """The stored state of one service: its latest process instance and its release history."""
+
+    run: KnownRun
+    changes: tuple[ReleaseChange, ...]
+
+
+_SCHEMA = """
+CREATE TABLE IF NOT EXISTS services (name TEXT PRIMARY KEY, remembered BLOB NOT NULL) STRICT;
+CREATE TABLE IF NOT EXISTS marks (
+    certificate BLOB NOT NULL, step INTEGER NOT NULL, undo INTEGER NOT NULL, mark BLOB NOT NULL,
+    PRIMARY KEY (certificate, step, undo)
+) STRICT;
+CREATE TABLE IF NOT EXISTS dials (
+    service TEXT NOT NULL, knob TEXT NOT NULL, about TEXT NOT NULL, stood BLOB NOT NULL,
+    PRIMARY KEY (service, knob, about)
+) STRICT;
+CREATE TABLE IF NOT EXISTS lapses (
+    certificate BLOB NOT NULL, step INTEGER NOT NULL, lapse BLOB NOT NULL,
+    PRIMARY KEY (certificate, step)
+) STRICT;
+"""
+
+
+class Memory:
+    """A SQLite file with the state of services, action records, parameter values and reverts."""
+
+    def __init__(self, path: Path) -> None:
+        """Open the store at ``path``, creating it if necessary.
+
+        Raises:
+            Malformed: The file is not such a store.
+        """
+        self.folder = path.parent
+        try:
+            self._db = sqlite3.connect(path, isolation_level=None)
+            self._db.execute("PRAGMA journal_mode=WAL")
+            self._db.execute("PRAGMA synchronous=FULL")
+            self._db.executescript(_SCHEMA)
+        except sqlite3.DatabaseError as error:
+            if is_disk_error(error):
+                raise Malformed(disk_error_message(path, error)) from None
+            raise Malformed(f"{path}: not what we remember: {error}; move it away") from None
+
+    def close(self) -> None:
+        """Close the file."""
+        self._db.close()
+
+    def services(self) -> dict[str, Remembered]:
+        """Return the stored state of each service, skipping rows in an older format."""
+        found = {}
+        for name, data in self._db.execute("SELECT name, remembered FROM services"):
+            try:
+                found[str(name)] = decode(data, Remembered)
+            except Malformed:
+                continue
+        return found
+
+    def remember(self, service: str, remembered: Remembered) -> None:
+        """Store the current state of a service."""
+        self._db.execute(
+            "INSERT OR REPLACE INTO services VALUES (?, ?)", (service, encode(remembered))
+        )
+
+    def mark(self, key: ActionKey) -> Mark | None:
+        """Return the record of an action, or None if it was never started."""
+        found = self._db.execute(
+            "SELECT mark FROM marks WHERE certificate=? AND step=? AND undo=?", _row(key)
+        ).fetchone()
+        return None if found is None else decode(found[0], Mark)
+
+    def keep(self, key: ActionKey, mark: Mark) -> None:
+        """Store the record of an action."""
+        self._db.execute(
+            "INSERT INTO marks VALUES (?, ?, ?, ?)"
+            " ON CONFLICT (certificate, step, undo) DO UPDATE SET mark=excluded.mark",
+            (*_row(key), encode(mark)),
+        )
+        self._db.execute(
+            "DELETE FROM marks WHERE rowid <= (SELECT MAX(rowid) FROM marks) - ?", (MAX_MARKS,)
+        )
+
+    def stood(self, dial: tuple[str, str, str]) -> tuple[Stood, ...]:
+        """Return the value history of a parameter, identified by service, kind and caller."""
+        found = self._db.execute(
+            "SELECT stood FROM dials WHERE service=? AND knob=? AND about=?", dial
+        ).fetchone()
+        try:
+            return () if found is None else decode(found[0], tuple[Stood, ...])
+        except Malformed:
+            return ()  # Another release stored it in a different format.
+
+    def keep_stood(self, dial: tuple[str, str, str], stood: tuple[Stood, ...]) -> None:
+        """Store the value history of a parameter."""
+        self._db.execute("INSERT OR REPLACE INTO dials VALUES (?, ?, ?, ?)", (*dial, encode(stood)))
+
+    def lapses(self) -> dict[ActionKey, Lapse]:
+        """Return the scheduled reverts, by the action that made the change."""
+        found = {}
+        for certificate, step, data in self._db.execute("SELECT * FROM lapses"):
+            try:
+                found[ActionKey(certificate, step)] = decode(data, Lapse)
+            except Malformed:
+                continue
+        return found
+
+    def keep_lapse(self, key: ActionKey, lapse: Lapse | None) -> None:
+        """Store a scheduled revert, or delete it if ``lapse`` is None."""
+        place = key.certificate, key.step
+        if lapse is None:
+            self._db.execute("DELETE FROM lapses WHERE certificate=? AND step=?", place)
+        else:
+            self._db.execute(
+                "INSERT OR REPLACE INTO lapses VALUES (?, ?, ?)", (*place, encode(lapse))
+            )
+
+
+def name_of(key: ActionKey) -> str:
+    """Return the ID of an action, for orchestrators that can store one."""
+    return f"{key.certificate.hex()[:40]}-{key.step}{'-undo' if key.undo else ''}"
+
+
+def _row(key: ActionKey) -> tuple[bytes, int, int]:
+    return key.certificate, key.step, int(key.undo)

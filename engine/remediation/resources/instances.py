@@ -1,0 +1,77 @@
+"""Tracking of a service's process instances, and the IDs by which plans refer to them. No I/O."""
+
+import hashlib
+
+import msgspec
+
+from engine.core.types import Generation
+from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.resources.bindings import Command, LocalBinding, Supervisord
+
+NUMBER_BYTES = 6
+"""Digest bytes in a fencing number. 48 bits fit every wire format, and the same is used on AWS."""
+
+
+class KnownRun(msgspec.Struct, frozen=True):
+    """The latest process instance of a service, whether or not it is still running."""
+
+    run: str = ""
+    pid: int = 0
+    started_ms: int = 0
+    release: str = ""
+    alive: bool = False
+    count: int = 0
+    """Distinguishes instances with identical status output. It increases after each stop."""
+    bound: str = ""
+    """The identity of the service's binding when this instance was first seen."""
+
+    @property
+    def is_named(self) -> bool:
+        """Whether a different process instance is certain to have a different ID."""
+        return not self.run.startswith("says ")
+
+
+def follow(known: KnownRun | None, look: Look, binding: LocalBinding, now_ms: int) -> KnownRun:
+    """Return the latest known process instance, updated with a new poll."""
+    last = known or KnownRun(bound=binding.identity)
+    if not look.alive and (not look.started_ms or look.started_ms == last.started_ms):
+        return msgspec.structs.replace(last, alive=False)
+    # Instances that exit between polls have no ID and count as one, so a plan stays valid
+    # meanwhile.
+    same = known is not None and look.run == last.run and (last.alive or last.is_named)
+    # The process has just exited or is not visible. Its start time is unreadable, but it is the
+    # same instance.
+    same = same or (look.alive and not look.started_ms and 0 < look.pid == last.pid)
+    if same:
+        # No release is reported while a new one waits for the next start.
+        release = look.release or last.release
+        return msgspec.structs.replace(last, alive=look.alive, release=release)
+    return KnownRun(
+        look.run,
+        look.pid,
+        look.started_ms or now_ms,
+        look.release,
+        look.alive,
+        last.count + 1,
+        binding.identity,
+    )
+
+
+def generation_of(known: KnownRun, binding: LocalBinding) -> Generation:
+    """Return the instance ID that an action's precondition refers to.
+
+    The ID changes with the binding, so an approval expires if the commands that would run have changed.
+    """
+    if isinstance(binding, Supervisord) and known.bound == binding.identity:
+        number = known.pid
+    elif isinstance(binding, Command):
+        count = "" if known.is_named else str(known.count)
+        number = _number(binding.identity, known.run, count)
+    else:
+        number = _number(binding.identity, known.run)
+    return Generation(number, known.started_ms, known.release)
+
+
+def _number(*parts: str) -> int:
+    digest = hashlib.sha256(msgspec.json.encode(parts)).digest()
+    return int.from_bytes(digest[:NUMBER_BYTES], "big")

@@ -1,0 +1,102 @@
+"""Handles that read and set a runtime parameter through user commands or the orchestrator."""
+
+from typing import Protocol
+
+from engine.core.types import Adjust, Knob
+from engine.remediation.orchestrators import user_commands as running
+from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.custom_parameters import OwnDial
+from engine.remediation.orchestrators.registry import changes
+from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.resources.bindings import LocalBinding, grown_by
+from engine.remediation.resources.parameter_reader import DialReader
+
+__all__ = ["Handle", "handle_of"]
+
+
+class Handle(Protocol):
+    """Access to one runtime parameter of one service."""
+
+    @property
+    def within_s(self) -> float:
+        """How long a new value may take to become active."""
+        ...
+
+    async def read(self) -> str:
+        """Return the current value.
+
+        Raises:
+            Unreadable: The value cannot be read.
+        """
+        ...
+
+    def allows(self, value: str) -> bool:
+        """Check whether the parameter may be set to ``value``."""
+        ...
+
+    async def turn(self, action: Adjust, effect: Effect) -> str:
+        """Set the parameter. Return the failure reason, or an empty string on success.
+
+        Raises:
+            Refused: Nothing was changed. The error has the reason and what an operator can do.
+            Unreadable: The orchestrator does not respond.
+        """
+        ...
+
+
+class ByCommand:
+    """A runtime parameter that is read and set with user-defined commands."""
+
+    def __init__(self, service: str, own: OwnDial, dials: DialReader) -> None:
+        self.within_s = own.within_s
+        self._service = service
+        self._own = own
+        self._dials = dials
+
+    async def read(self) -> str:
+        """Return the value that the user's read command prints."""
+        return await self._dials.read(self._service, self._own)
+
+    def allows(self, value: str) -> bool:
+        """Check whether ``value`` is a configured value or one that the parameter had before."""
+        return self._own.allows(value, self._dials.stood(self._service, self._own))
+
+    async def turn(self, action: Adjust, effect: Effect) -> str:
+        """Run the user's command with the new value."""
+        effect.begin()
+        argv = self._own.argv_for(action.new)
+        return await running.carry_out(self._service, argv, self.within_s, effect.begun)
+
+
+class ByOrchestrator:
+    """The number of a service's pods or containers, as a runtime parameter."""
+
+    within_s = 30.0
+    """Covers only the change of the count. Scaling itself waits for the new replica to start."""
+
+    def __init__(self, binding: LocalBinding) -> None:
+        self._binding = binding
+
+    async def read(self) -> str:
+        """Return the replica count that the orchestrator reports."""
+        return await changes(self._binding).replicas(self._binding)
+
+    def allows(self, value: str) -> bool:
+        """Check whether ``value`` is between 1 and the configured maximum."""
+        is_number = value.isascii() and value.isdecimal()
+        return is_number and 1 <= int(value) <= self._binding.most_runs
+
+    async def turn(self, action: Adjust, effect: Effect) -> str:
+        """Add or remove one replica, unless another tool controls the count."""
+        if abs(int(action.new) - int(action.old)) != 1:
+            raise Refused("it gets one more at a time, and loses one at a time")
+        return await changes(self._binding).scale(self._binding, action, effect)
+
+
+def handle_of(binding: LocalBinding, action: Adjust, dials: DialReader) -> Handle | None:
+    """Return the handle that executes ``action`` for ``binding``, or None if there is none."""
+    own = binding.own_dial(action.knob, action.about)
+    if own is not None:
+        return ByCommand(action.service, own, dials)
+    growing = grown_by(binding)
+    return ByOrchestrator(growing) if growing and action.knob is Knob.REPLICAS else None

@@ -1,0 +1,289 @@
+"""The single poller of service state, which queries each service once a second for all clients."""
+
+import asyncio
+import sqlite3
+from collections.abc import Awaitable, Callable, Generator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+import structlog
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import ServiceStatus, ToldStatus
+from engine.consensus.cluster.runtime_parameters import Dial
+from engine.core.aws.bindings import Run
+from engine.core.clock import Clock
+from engine.core.lifecycle import Course, Hold, Life, Phase
+from engine.core.lifecycle import follow as follow_life
+from engine.remediation.orchestrators.action_context import PastRun
+from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.remediation.orchestrators.supervisord import leftovers
+from engine.remediation.resources.bindings import LocalBinding
+from engine.remediation.resources.crash_loops import Tries, counted, judge
+from engine.remediation.resources.executor_store import Memory, Remembered
+from engine.remediation.resources.instances import KnownRun, follow, generation_of
+from engine.remediation.resources.package_upgrades import PackageUpgrades
+from engine.remediation.resources.parameter_reader import DialReader
+from engine.remediation.resources.releases import Releases
+from engine.remediation.resources.sources import Together, look_at, sources_of
+
+__all__ = ["Reader", "look_at"]
+
+LOOK_EVERY_S = 1.0
+MAX_RUNS = 16
+"""Number of past process instances per service that are checked for leftover processes."""
+UNSTEADY = 5
+"""If this many consecutive polls each see a new instance ID, the status output does not identify instances."""
+LATE_MS = 2_000
+"""If a poll takes longer, the last known states are marked as unconfirmed."""
+
+log = structlog.get_logger()
+
+
+class Reader:
+    """Polls and tracks the state of each service that is managed from this machine."""
+
+    def __init__(
+        self,
+        bindings: Mapping[str, LocalBinding],
+        memory: Memory,
+        clock: Clock,
+        look: Callable[[LocalBinding], Awaitable[Look]] = look_at,
+        upgrades: PackageUpgrades | None = None,
+    ) -> None:
+        """Continue from the instances and releases in ``memory``.
+
+        ``look`` polls a service that is not read in a batch. Without ``upgrades``, the host's
+        package manager is not watched.
+        """
+        self._upgrades = upgrades
+        self._asked_ms: dict[str, int] = {}
+        """For each service, the monotonic time at which the pending orchestrator request began."""
+        self._bindings = bindings
+        self._memory = memory
+        self._clock = clock
+        self._look = look
+        self._known = memory.services()
+        self._releases = Releases({name: it.changes for name, it in self._known.items()})
+        self.dials = DialReader(bindings, memory, clock)
+        """The reader of user-defined runtime parameters."""
+        self._newest: dict[str, ServiceStatus] = {}
+        self._why: dict[str, str] = {}
+        self._unsteady = dict.fromkeys(bindings, 0)
+        self._tries: dict[str, Tries] = {}
+        self._seen: dict[str, Look] = {}
+        self._courses: dict[str, Course] = {}
+        self._speaks: dict[str, str] = {}
+        self._holds: dict[str, Hold] = {}
+        self._ours: set[str] = set()
+        self._runs = {name: list[PastRun]() for name in bindings}
+        self._together = sources_of(bindings)
+        self._source = {name: it for it in self._together for name in it.bindings}
+        self._one_at_a_time = {name: asyncio.Lock() for name in bindings}
+        for source in self._together:
+            self._one_at_a_time |= dict.fromkeys(source.bindings, asyncio.Lock())
+
+    async def run(self) -> None:
+        """Poll until cancelled, with the polls of services and orchestrators staggered."""
+        alone = [name for name in self._bindings if name not in self._source]
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self.dials.run())
+            for source in self._together:
+                tasks.create_task(source.watch.run())
+                tasks.create_task(self._watch_together(source))
+            for place, service in enumerate(alone):
+                phase_s = LOOK_EVERY_S * place / len(alone)
+                tasks.create_task(self._watch(service, phase_s))
+
+    async def _watch_together(self, source: Together) -> None:
+        services = tuple(source.bindings)
+        while True:
+            async with self._one_at_a_time[services[0]]:
+                began_ns = self._clock.monotonic_ns()
+                self._asked_ms |= dict.fromkeys(services, began_ns // 1_000_000)
+                for service, seen in (await source.look(*services)).items():
+                    self._asked_ms.pop(service, None)
+                    self._take(service, seen)
+                took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
+            await source.watch.next_look(took_s)
+
+    async def _watch(self, service: str, phase_s: float) -> None:
+        await asyncio.sleep(phase_s)
+        while True:
+            began_ns = self._clock.monotonic_ns()
+            await self.look(service)
+            took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
+            # Poll a slow service less often.
+            await asyncio.sleep(max(LOOK_EVERY_S - took_s, took_s))
+
+    @property
+    def status(self) -> ToldStatus:
+        """The results of the latest polls. An unreadable service is listed only with the reason."""
+        known = (self._newest[it] for it in self._bindings if it in self._newest)
+        services = tuple(replace(it, dials=self._dials(it), life=self._life(it)) for it in known)
+        return ToldStatus(services, {name: why for name, why in self._why.items() if why})
+
+    def _life(self, status: ServiceStatus) -> Life | None:
+        """Return a service's lifecycle state, with its current hold and whether it is unconfirmed."""
+        if status.life is None:
+            return None
+        now_ms = self._clock.monotonic_ns() // 1_000_000
+        is_late = now_ms - self._asked_ms.get(status.name, now_ms) > LATE_MS
+        return replace(status.life, hold=self._hold(status.name), is_unconfirmed=is_late)
+
+    def _hold(self, service: str, *, fresh: bool = False) -> Hold:
+        now_ms = self._clock.monotonic_ns() // 1_000_000
+        if (
+            self._upgrades is not None
+            and self._bindings[service].uses_host_packages
+            and self._upgrades.in_progress(now_ms, fresh=fresh)
+        ):
+            return Hold.UPGRADE
+        return self._holds.get(service, Hold.NONE)
+
+    def current_hold(self, service: str) -> Hold:
+        """Return the operation that forbids actions on ``service``, rechecking the package lock."""
+        return self._hold(service, fresh=True)
+
+    def _dials(self, status: ServiceStatus) -> tuple[Dial, ...]:
+        """Return a service's user-defined parameters, followed by its orchestrator's other ones."""
+        own = self.dials.of(status.name)
+        taken = {(it.knob, it.about) for it in own}
+        return (*own, *(it for it in status.dials if (it.knob, it.about) not in taken))
+
+    def speaks(self, service: str) -> str:
+        """Return the replica with the most informative log, or an empty string if any will do."""
+        return self._speaks.get(service, "")
+
+    def has_run(self, service: str, release: str) -> bool:
+        """Check whether this reader has seen ``release`` live for ``service``."""
+        return any(change.release == release for change in self._releases.changes(service))
+
+    def runs_of(self, service: str) -> Sequence[PastRun]:
+        """Return the recent process instances that had a PID, with the live one last."""
+        return tuple(self._runs[service])
+
+    @contextmanager
+    def acting_on(self, service: str) -> Generator[None]:
+        """Attribute any stop or start of ``service`` within this context to the swarm."""
+        self._ours.add(service)
+        try:
+            yield
+        finally:
+            self._ours.discard(service)
+
+    def names_runs(self, service: str) -> bool:
+        """Check whether different process instances of ``service`` can be told apart."""
+        known = self._known.get(service)
+        return known is None or known.run.is_named
+
+    async def look(self, service: str) -> ServiceStatus | None:
+        """Poll ``service`` now. Return None if its state is unreadable. Polls never overlap."""
+        async with self._one_at_a_time[service]:
+            return self._take(service, await self._ask(service))
+
+    async def _ask(self, service: str) -> Look | Unreadable:
+        if service in self._source:
+            return (await self._source[service].look(service))[service]
+        try:
+            return await self._look(self._bindings[service])
+        except Unreadable as error:
+            return error
+
+    def _take(self, service: str, seen: Look | Unreadable) -> ServiceStatus | None:
+        """Record the result of a poll and return the status, or None if the poll failed."""
+        if isinstance(seen, Unreadable):
+            self._newest.pop(service, None)
+            self._say(service, str(seen), seen.mend)
+            return None
+        self._say(service, "")
+        self._speaks[service] = seen.speaks
+        self._holds[service] = seen.hold
+        if seen.alive and seen.pid:
+            runs = self._runs[service]
+            if runs and runs[-1].pid == seen.pid:
+                runs.pop()
+            runs.append(PastRun(seen.pid, self._clock.unix_ms()))
+            if len(runs) > MAX_RUNS:
+                runs[:] = leftovers.worth_knowing(runs, MAX_RUNS)
+        if not self._bindings[service].counts_restarts:
+            seen = self._seen[service] = counted(self._seen.get(service), seen)
+        now_ms = self._clock.unix_ms()
+        self._tries[service], seen = judge(self._tries.get(service), seen, now_ms)
+        if seen.phase is Phase.RETRYING and self._is_in_the_way(service):
+            seen = replace(seen, phase=Phase.NONE)
+        self._courses[service], events = follow_life(
+            service, self._courses.get(service), seen, now_ms, ours=service in self._ours
+        )
+        for it in events:
+            log.info("life", service=service, what=it.what, by=it.by, at_ms=it.at_ms)
+        # If an upgrade has just stopped the service, it must be reported together with the stop.
+        hold = self._hold(service, fresh=bool(events))
+        status = self._follow(service, self._bindings[service], seen)
+        life = replace(self._courses[service].life, hold=hold)
+        status = self._newest[service] = replace(status, life=life)
+        return status
+
+    def _is_in_the_way(self, service: str) -> bool:
+        """Check whether leftover processes keep a service from restarting by itself.
+
+        supervisord does not kill them, so they hold the port and every retry fails.
+        """
+        return not self._bindings[service].ends_all and leftovers.are_there(self.runs_of(service))
+
+    def _follow(self, service: str, binding: LocalBinding, seen: Look) -> ServiceStatus:
+        now_ms = self._clock.unix_ms()
+        before = self._known.get(service)
+        known = follow(before.run if before else None, seen, binding, now_ms)
+        run = Run(known.run, generation_of(known, binding), known.alive)
+        self._releases.begin_with(service, seen.past)
+        status = self._releases.status(service, run, now_ms, seen.exit)
+        remembered = Remembered(known, status.changes)
+        if remembered != before:
+            self._known[service] = remembered
+            try:
+                self._memory.remember(service, remembered)
+            except sqlite3.OperationalError as error:
+                # A full disk must not stop the actuator, which still has to accept freezes.
+                log.warning("not_remembered", service=service, why=str(error))
+        self._notice_unsteady(service, before.run if before else known, known)
+        process = known.pid if known.alive and _is_here(binding, seen) else 0
+        return replace(
+            status,
+            restarts=seen.restarts,
+            last_exit=seen.last_exit,
+            process=max(0, process),
+            complaints=seen.complaints,
+            dials=seen.dials,
+            coming=seen.coming,
+        )
+
+    def _notice_unsteady(self, service: str, before: KnownRun, now: KnownRun) -> None:
+        """Warn once about a status command whose output always changes, such as an uptime."""
+        if now.is_named or not now.alive or not before.alive or now.run == before.run:
+            self._unsteady[service] = 0
+            return
+        self._unsteady[service] += 1
+        if self._unsteady[service] == UNSTEADY:
+            remedy = "have it print the process id, like: pid 1234"
+            log.warning("status_names_no_run", service=service, remedy=remedy)
+
+    def _say(self, service: str, why: str, mend: str = "") -> None:
+        """Log once when a state becomes unreadable, and once when it is readable again."""
+        if why != self._why.get(service, ""):
+            self._why[service] = why
+            if why:
+                log.warning("state_unreadable", service=service, why=why, mend=mend)
+            else:
+                log.info("state_readable", service=service)
+
+
+def _is_here(binding: LocalBinding, seen: Look) -> bool:
+    """Check whether the reported process runs on this machine. Docker may be remote."""
+    if not binding.may_be_far:
+        return True
+    try:
+        group = Path(f"/proc/{seen.pid}/cgroup").read_text(errors="replace")
+    except OSError:
+        return False
+    return any(word in group for word in seen.run.split())

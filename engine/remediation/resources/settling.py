@@ -1,0 +1,73 @@
+"""Verification that a service has reached the state that an action intended and stays there."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+import msgspec
+
+from engine.consensus.cluster.fleet_manifest import ServiceStatus
+from engine.core.clock import Clock
+from engine.core.interfaces import Report
+from engine.core.types import Generation, OutcomeKind
+
+
+class Wanted(msgspec.Struct, frozen=True):
+    """The state that a service must reach after an action."""
+
+    before: Generation | None
+    """The process instance that the action replaces."""
+    was_alive: bool
+    release: str = ""
+    """The release that must be live. Empty if any new process instance is enough."""
+    alike: bool = False
+    """Whether instances may be indistinguishable. If so, any live one counts after a waiting time."""
+
+    def is_met_by(self, status: ServiceStatus | None, *, had_time: bool) -> bool:
+        """Check whether ``status`` is the expected state."""
+        if status is None or not status.alive or status.generation is None:
+            return False
+        if self.release:
+            return status.generation.release == self.release
+        return not self.was_alive or status.generation != self.before or (self.alike and had_time)
+
+
+class Settling(msgspec.Struct, frozen=True):
+    """The waiting times for verifying an action, in seconds."""
+
+    stays_s: float = 1.0
+    """How long a process instance must stay up to count."""
+    within_s: float = 30.0
+    """How long to wait for a new instance after a successful command."""
+    failed_s: float = 3.0
+    """How long to wait after a failed command, which may still have had its effect."""
+    look_every_s: float = 0.25
+
+    async def watch(
+        self,
+        look: Callable[[], Awaitable[ServiceStatus | None]],
+        wanted: Wanted,
+        clock: Clock,
+        failure: str,
+    ) -> Report:
+        """Poll until ``wanted`` has held for a while or the time is up, and return the report.
+
+        ``failure`` is the command's error, or empty if it succeeded.
+        """
+        began_s = clock.monotonic_ns() / 1e9
+        run, since_s = None, began_s
+        while True:
+            status = await look()
+            now_s = clock.monotonic_ns() / 1e9
+            live = None if status is None else status.generation
+            if not wanted.is_met_by(status, had_time=now_s - began_s >= self.failed_s):
+                run = None
+            elif live != run:
+                run, since_s = live, now_s
+            elif now_s - since_s >= self.stays_s:
+                return Report(OutcomeKind.DONE, live)
+            if now_s - began_s > (self.failed_s if failure else self.within_s) + self.stays_s:
+                break
+            await asyncio.sleep(self.look_every_s)
+        if status is not None and live == wanted.before and status.alive == wanted.was_alive:
+            return Report(OutcomeKind.NOT_DONE, live, failure or "the same run is still there")
+        return Report(OutcomeKind.UNKNOWN, live, failure or "no new run has stayed up")

@@ -1,0 +1,100 @@
+"""Validation of ``[resources]`` in the settings. Each error gives its location and fix. No I/O."""
+
+import shlex
+from collections.abc import Mapping, Sequence
+from difflib import get_close_matches
+from typing import TypeVar, get_args
+
+import msgspec
+
+from engine.core.codec import Malformed
+from engine.remediation.orchestrators.custom_parameters import MAX_OWN_DIALS, TURNED, OwnDial
+from engine.remediation.resources.bindings import Binding, Command
+
+__all__ = ["read_resources"]
+
+T = TypeVar("T")
+
+_KINDS: dict[str, type[Binding]] = {str(it.__struct_config__.tag): it for it in get_args(Binding)}
+
+
+def read_resources(tables: object) -> dict[str, dict[str, object]]:
+    """Validate the resource tables and return them in the form that ``msgspec.convert`` takes.
+
+    Raises:
+        Malformed: A table is invalid.
+    """
+    if not isinstance(tables, Mapping):
+        raise Malformed("resources is no table; write [resources.NAME] for each service")
+    return {str(service): _checked(f"resources.{service}", it) for service, it in tables.items()}
+
+
+def _checked(place: str, table: object) -> dict[str, object]:
+    if not isinstance(table, Mapping):
+        raise Malformed(f"{place} is no table; write [{place}]")
+    tag = str(table.get("type", "")).strip().lower()
+    kind = _KINDS.get(tag)
+    if kind is None:
+        said = f"type {table['type']!r} is unknown" if "type" in table else "there is no type"
+        raise Malformed(f"{place}: {said}; it is one of {', '.join(sorted(_KINDS))}")
+    _refuse_unknown(place, tag, table, ("type", *kind.__struct_fields__))
+    if kind is Command:
+        _refuse_lines(place, table, ("status", "restart", "roll_back"))
+    _check_dials(place, table.get("dial", []))
+    checked = {**table, "type": tag}
+    _convert(place, checked, kind)
+    return checked
+
+
+def _check_dials(place: str, rows: object) -> None:
+    """Validate each runtime parameter separately, so that an error can name its position."""
+    if not isinstance(rows, list) or not all(isinstance(it, Mapping) for it in rows):
+        raise Malformed(f"{place}: dial is no list of tables; write [[{place}.dial]] for each")
+    titles = []
+    for number, row in enumerate(rows, 1):
+        where = f"{place}: dial {number}"
+        _refuse_unknown(where, "a dial", row, OwnDial.__struct_fields__)
+        _refuse_lines(where, row, ("read", "turn"))
+        knob = row.get("knob")
+        if knob not in TURNED:
+            said = f"knob {knob!r} is unknown" if knob else "there is no knob"
+            raise Malformed(f"{where}: {said}; it is one of {', '.join(TURNED)}")
+        titles.append(_convert(where, row, OwnDial).title)
+    twice = next((it for it in titles if titles.count(it) > 1), "")
+    if twice:
+        raise Malformed(f"{place}: there are two dials for {twice}; keep one")
+    if len(titles) > MAX_OWN_DIALS:
+        raise Malformed(f"{place}: {len(titles)} dials; {MAX_OWN_DIALS} are allowed")
+
+
+def _convert(place: str, table: Mapping[str, object], kind: type[T]) -> T:
+    try:
+        return msgspec.convert(table, kind)
+    except msgspec.ValidationError as error:
+        why = str(error).replace("`$.", "`").replace("Object missing", "missing")
+        raise Malformed(f"{place}: {why}; see docs/operations.md for the form") from None
+
+
+def _refuse_unknown(
+    place: str, what: str, table: Mapping[str, object], known: Sequence[str]
+) -> None:
+    fields = [it for it in known if it != "type"]
+    for field in table:
+        if field not in known:
+            near = get_close_matches(field, fields, 1)
+            meant = f"did you mean {near[0]!r}? " if near else ""
+            takes = f"{what} takes {', '.join(fields)}"
+            raise Malformed(f"{place}: unknown field {field!r}; {meant}{takes}")
+
+
+def _refuse_lines(place: str, table: Mapping[str, object], fields: Sequence[str]) -> None:
+    """Reject a command that is written as a shell string, and show the list form to use."""
+    for field in fields:
+        line = table.get(field)
+        if isinstance(line, str):
+            try:
+                words = shlex.split(line)
+            except ValueError:
+                words = line.split()
+            form = msgspec.json.encode(words).decode()
+            raise Malformed(f"{place}: {field} is a line, and no shell reads it; write {form}")

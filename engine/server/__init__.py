@@ -1,0 +1,5 @@
+"""The engine's server process: follows the log, serves UI clients and relays operator commands."""
+
+from engine._compat.import_hook import offering
+
+__getattr__ = offering("engine.server.engine")

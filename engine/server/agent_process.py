@@ -1,0 +1,478 @@
+"""The process of one agent: its key, consensus replica, telemetry and planner."""
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
+
+import structlog
+
+from engine.agents.accusations import Accusations
+from engine.agents.detecting_window import window_of
+from engine.agents.observation_recorder import ObservationRecorder
+from engine.agents.planner import Mind, Now
+from engine.agents.probe_evidence import awaited, in_question, tried
+from engine.agents.statement_log import StatementFile
+from engine.config.loader import settings_of
+from engine.config.reload import heed_settings
+from engine.consensus.bus.nats import reach_bus, show_bus_key
+from engine.consensus.client import Submitter
+from engine.consensus.cluster.bootstrap import (
+    appearance,
+    check_key,
+    constitution,
+    introduce,
+    wait_s,
+)
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules
+from engine.consensus.evidence import Evidence
+from engine.consensus.ledger.byzantine_evidence import convicts
+from engine.consensus.ledger.epoch_file import read_charters
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper, begin_from
+from engine.consensus.ledger.sqlite import SqliteLedger
+from engine.consensus.runtime import Fold, ReplicaRuntime
+from engine.consensus.state_machine import Council, IncidentStatus
+from engine.core.clock import Clock, SystemClock
+from engine.core.codec import encode
+from engine.core.interfaces import Bus
+from engine.core.paths import RunPaths
+from engine.core.process.disk_space import Room
+from engine.core.process.garbage_collection import look_seldom
+from engine.core.process.instance_lock import stay_alone
+from engine.core.process.logging_setup import log_to_stderr
+from engine.core.process.until import until
+from engine.core.process.wall_clock import heed_wall_clock
+from engine.core.signing import Ed25519Signer, Ed25519Verifier, Signer
+from engine.core.types import (
+    AgentId,
+    AuthorId,
+    Convicted,
+    Entry,
+    Knows,
+    Operation,
+    TraceEvent,
+    Tried,
+    Vitals,
+)
+from engine.remediation.actuator.authorization import Order
+from engine.server.agent_successor import await_office
+from engine.server.nodes.report_intake import ReportIntake
+from engine.server.nodes.reports import without_moved
+from engine.telemetry.collector import Collector
+from engine.telemetry.samples import Observation
+from engine.telemetry.sliding_window import SlidingWindow
+
+THINK_EVERY_S = 0.25
+"""Interval between planner steps while the ledger is idle. A new entry triggers a step at once."""
+REMIND_EVERY_S = 1.0
+"""Interval for resending a request on which the actuator has not reported."""
+REPORT_EVERY_S = 1.0
+TELL_AGAIN_MS = 5_000
+"""Interval for republishing unchanged status: supported ledger formats and probe results."""
+TRACE_EVERY_S = 0.2
+MAX_TRACE = 512
+"""Maximum number of queued trace events. The oldest are dropped and counted."""
+MOST_ARCHIVES = 512
+"""Half a million entries, about 225 MB. The engine keeps the full history."""
+MAX_SAYING = 64
+"""Maximum number of submissions that are waiting to be ordered."""
+
+log = structlog.get_logger()
+
+
+class Agent:
+    """One agent, which connects its replica, telemetry, planner and storage."""
+
+    def __init__(
+        self,
+        agent: AgentId,
+        signer: Ed25519Signer,
+        constitution_: tuple[Genesis, Rules, Manifest],
+        paths: RunPaths,
+        bus: Bus,
+        clock: Clock,
+        generation: int = 0,
+    ) -> None:
+        """Open the agent's files and replay its ledger."""
+        genesis, rules, manifest = constitution_
+        verifier = Ed25519Verifier()
+        folder = paths.successor(agent, generation)
+        self._folder = folder
+        self._public_key = signer.public_key
+        self._id = agent
+        self._paths = paths
+        self._bus = bus
+        self._clock = clock
+        self._trace: deque[TraceEvent] = deque(maxlen=MAX_TRACE)
+        self._trace_dropped = 0
+        self._awake = asyncio.Event()
+        self._another_fleet = asyncio.Event()
+        self._saying: set[asyncio.Task[int]] = set()
+        self._store = SqliteLedger(folder / "ledger.sqlite", genesis)
+        # Use the engine's snapshot if this agent lost its ledger. At bootstrap there is none yet.
+        begin_from(
+            paths.engine_ledger, self._store, read_charters(paths.charters, genesis, verifier)
+        )
+        self._council = Council(genesis, rules, manifest, verifier, convicts(verifier))
+        self._replay = Replay(self._council)
+        self._snapshots = SnapshotKeeper(self._replay, self._store, archives=MOST_ARCHIVES)
+        for entry in self._store.read_all(self._snapshots.start()):
+            self._replay.apply(entry)
+            self._snapshots.folded(entry.sequence_number)
+        self._snapshots.settle()
+        self._accusations = Accusations(self._replay)
+        self._settings = settings_of(paths)
+        self._window = self._new_window()
+        self._spoken = StatementFile(folder / "spoken")
+        self._mind = Mind(agent, signer, self._council, self._window, self._spoken)
+        self._recorder = ObservationRecorder(agent, self._council)
+        self._has_caught_up = False
+        """Whether the agent has fetched the entries that were ordered before this process started."""
+        self._runtime = ReplicaRuntime.open(
+            agent=agent,
+            genesis=genesis,
+            signer=signer,
+            verifier=verifier,
+            bus=bus,
+            store=self._store,
+            votes=folder / "votes",
+            clock=clock,
+            on_trace=self._traced,
+            on_evidence=self._accuse,
+            fold=Fold(
+                self._executed,
+                self._council.proven,
+                self._replay.clients(),
+                self._replay.epochs.kept(),
+            ),
+            on_execute=self._stored,
+            # A successor's vote log is created before its key. Without the log, the key is invalid.
+            may_begin=False if generation else None,
+        )
+        self._submitter = Submitter(
+            bus,
+            signer,
+            agent,
+            self._replay.epochs.constitution,
+            verifier,
+            clock,
+            after=self._replay.newest_counter(agent),
+        )
+        self._places = ReportIntake(
+            lambda: (self._council.genesis, self._council.manifest),
+            *(
+                verifier,
+                clock,
+                lambda it: self._window.add(it),
+                lambda it: self._window.remember(it),
+            ),
+            listener=agent,
+        )
+        self._runtime.hear_from(self._council.genesis.author_keys())
+        self._keys = self._council.genesis.agent_keys()
+        self._place = [member.id for member in genesis.agents].index(agent)
+        self._n = genesis.n
+
+    async def run(self) -> None:
+        """Run the agent until cancelled."""
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                for name, work in {
+                    "replica": self._runtime.run(),
+                    "submitter": self._submitter.run(),
+                    "senses": self._sense(),
+                    "mind": self._think(),
+                    "orders": self._remind_actuator(),
+                    "vitals": self._report(),
+                    "trace": self._send_trace(),
+                    "wall clock": heed_wall_clock(self._clock, self._watch_anew),
+                    "settings": heed_settings(
+                        self._paths, lambda: self._settings, self._another_fleet
+                    ),
+                }.items():
+                    tasks.create_task(work, name=name)
+        finally:
+            self._spoken.close()
+            self._store.close()
+
+    # --- Ledger -----------------------------------------------------------------------------------
+
+    def _executed(self, entry: Entry) -> Collection[AgentId]:
+        """Apply the next entry, which is committed but may not be on disk yet."""
+        epoch, fleet = self._council.genesis.epoch, self._council.manifest
+        happenings = self._replay.apply(entry)
+        self._recorder.record_entry(
+            entry.sequence_number, happenings, self._now(), is_live=self._has_caught_up
+        )
+        self._snapshots.folded(entry.sequence_number)
+        if self._council.genesis.epoch != epoch:
+            self._enter_epoch(self._council.genesis)
+        if self._council.manifest != fleet:
+            self._window.follow(self._council.manifest)
+            if self._council.manifest.watched != fleet.watched:
+                self._another_fleet.set()
+        self._awake.set()
+        return self._council.proven
+
+    def _stored(self, _entry: Entry) -> None:
+        """Store any snapshot that was certified meanwhile, now that the ledger is on disk."""
+        self._snapshots.settle()
+
+    def _enter_epoch(self, constitution: Genesis) -> None:
+        """Switch to a new epoch."""
+        self._submitter.speak_in(constitution)
+        self._runtime.hear_from(constitution.author_keys())
+        self._accusations.begin_epoch()
+        self._keys = constitution.agent_keys()
+        log.info("epoch_begins", epoch=constitution.epoch, in_office=self._in_office)
+
+    @property
+    def _in_office(self) -> bool:
+        """Whether this process has the agent's current key. If not, its messages are ignored."""
+        return self._keys[self._id] == self._public_key
+
+    def _accuse(self, evidence: Evidence) -> None:
+        """Queue proof against another agent, so that all agents quarantine it at the same entry."""
+        if not evidence.is_orderable:
+            # Drop it, so that it does not displace a shorter proof that may still arrive.
+            log.warning("evidence_too_long", culprit=evidence.culprit, kind=evidence.kind)
+            return
+        self._accusations.bring(
+            Convicted(evidence.culprit, evidence.kind, evidence.first, evidence.second)
+        )
+        self._awake.set()
+
+    def _say_accusations(self) -> None:
+        """Submit the pending proofs of misbehaviour, retrying until they are ordered."""
+        for charge in self._accusations.due():
+            task = self._say([charge])
+            if task is not None:
+                self._accusations.say(charge)
+                task.add_done_callback(partial(self._pressed, charge))
+
+    def _pressed(self, charge: Convicted, _task: asyncio.Task[int]) -> None:
+        self._accusations.ordered(charge)
+
+    def _traced(self, event: TraceEvent) -> None:
+        if len(self._trace) == MAX_TRACE:
+            self._trace_dropped += 1
+        self._trace.append(event)
+
+    # --- Telemetry and planning -------------------------------------------------------------------
+
+    async def _sense(self) -> None:
+        """Collect this agent's telemetry, and restart the collection when the fleet changes."""
+        await self._places.listen(self._bus)
+        while True:
+            await until(self._another_fleet, self._collect())
+            self._settings = settings_of(self._paths)
+            if self._settings is not None:
+                self._window.alerts_last_ms = self._settings.alerts.last_ms
+
+    def _watch_anew(self) -> None:
+        """Discard the telemetry after a wall-clock jump and restart all sources."""
+        self._window.begin_anew(self._new_window())
+        self._another_fleet.set()
+
+    def _new_window(self) -> SlidingWindow:
+        """Return an empty window."""
+        window = window_of(self._council.manifest, awaits_all=self._settings is None)
+        if self._settings is not None:
+            window.alerts_last_ms = self._settings.alerts.last_ms
+        return window
+
+    async def _collect(self) -> None:
+        """Collect telemetry at this agent's offset within the polling period, until cancelled."""
+        settings = self._settings
+        if settings is not None:
+            # Import lazily: demo agents do not need the ingest endpoints and must restart quickly.
+            from engine.server.live_telemetry import Sources
+
+            await Sources(
+                settings,
+                self._paths,
+                self._place,
+                self._id,
+                self._see_here,
+                self._clock,
+                manifest=self._council.manifest,
+                remember=self._window.remember,
+                in_question=self._in_question,
+                agents=self._n,
+                answered=self._folder / "answered",
+            ).run()
+            return
+        await appearance(self._paths.endpoints)
+        endpoints = read_endpoints(self._paths.endpoints)
+        phase_ms = 1000 * self._place // self._n
+        collector = Collector(
+            endpoints, self._council.manifest, self._window, self._clock, phase_ms
+        )
+        await collector.run()
+
+    def _see_here(self, seen: Observation) -> None:
+        """Add an observation from this agent's own machine to the window."""
+        place = amendments_of(self._council.genesis).places.get(self._id, "")
+        self._window.add(without_moved(seen, self._council.manifest, place))
+
+    def _in_question(self) -> frozenset[str]:
+        named = in_question(self._council.open_incidents, self._council.manifest)
+        return named | awaited(self._window, self._clock.unix_ms())
+
+    async def _think(self) -> None:
+        while True:
+            try:
+                async with asyncio.timeout(THINK_EVERY_S):
+                    await self._awake.wait()
+            except TimeoutError:
+                pass
+            self._awake.clear()
+            self._has_caught_up |= self._runtime.ready
+            if not self._in_office or not self._runtime.remembers:
+                continue
+            now = self._now()
+            self._say_accusations()
+            self._sum_up()
+            self._recorder.record_probes(tried(self._id, self._window, now.unix_ms), now)
+            for operation in self._mind.step(now):
+                self._recorder.record_submission(operation, now)
+                self._say([operation])
+            if observations := self._recorder.due(now):
+                self._say(observations)
+
+    def _now(self) -> Now:
+        return Now(self._clock.unix_ms(), self._clock.monotonic_ns() // 1_000_000)
+
+    def _sum_up(self) -> None:
+        """Submit a state digest when one is due, so that a quorum can certify a snapshot."""
+        summed = self._snapshots.due(self._id)
+        if summed is not None and self._say([summed]) is not None:
+            self._snapshots.said(summed)
+
+    def _say(self, operations: Sequence[Operation]) -> asyncio.Task[int] | None:
+        if len(self._saying) >= MAX_SAYING:
+            log.error("too_much_to_say", dropped=len(operations))
+            return None
+        task = asyncio.create_task(self._submitter.submit(operations))
+        self._saying.add(task)
+        task.add_done_callback(self._saying.discard)
+        return task
+
+    # --- Output to the actuator and the UI --------------------------------------------------------
+
+    async def _remind_actuator(self) -> None:
+        """Send complete certificates to the actuator until it has reported on them."""
+        while True:
+            for incident in self._council.open_incidents:
+                attempt = incident.attempt
+                certificate = attempt.certificate
+                if certificate is None:
+                    continue
+                orders: tuple[bytes, ...] = ()
+                if incident.status is IncidentStatus.UNDOING:
+                    orders = tuple(attempt.undo_orders.values())
+                elif incident.status is not IncidentStatus.CERTIFIED:
+                    continue
+                await self._bus.publish(
+                    f"certificate.{self._id}", encode(Order(certificate, orders))
+                )
+            try:
+                async with asyncio.timeout(REMIND_EVERY_S):
+                    await self._runtime.executed_more()
+            except TimeoutError:
+                pass
+
+    async def _report(self) -> None:
+        told_ms = 0
+        told: tuple[Tried, ...] = ()
+        # Stop once replaced, because the successor publishes under the same agent name.
+        while self._in_office:
+            now_ms = self._clock.unix_ms()
+            age_ms = self._window.links_age_ms(now_ms)
+            vitals = Vitals(
+                agent=self._id,
+                view=self._runtime.view,
+                executed=self._runtime.executed,
+                phase=self._runtime.phase,
+                window_age_ms=-1 if age_ms is None else age_ms,
+                trace_dropped=self._trace_dropped,
+                bus_dropped=self._bus.dropped,
+                ready=not self._window.is_stale(now_ms) and self._runtime.ready,
+            )
+            await self._bus.publish(f"status.{self._id}", encode(vitals))
+            is_due = now_ms - told_ms >= TELL_AGAIN_MS
+            if is_due:
+                told_ms = now_ms
+                await self._bus.publish(f"status.{self._id}", encode(Knows(self._id, NEWEST.fold)))
+            as_user = tried(self._id, self._window, now_ms)
+            if is_due or as_user != told:
+                told = as_user
+                for it in as_user:
+                    await self._bus.publish(f"status.{self._id}", encode(it))
+            await asyncio.sleep(REPORT_EVERY_S)
+
+    async def _send_trace(self) -> None:
+        while True:
+            await asyncio.sleep(TRACE_EVERY_S)
+            if self._trace:
+                events = tuple(self._trace)
+                self._trace.clear()
+                await self._bus.publish(f"trace.{self._id}", encode(events))
+
+
+Wrap = Callable[[Bus, Signer, Genesis], Bus]
+
+
+def _as_it_is(bus: Bus, _signer: Signer, _genesis: Genesis) -> Bus:
+    return bus
+
+
+async def run_agent(
+    paths: RunPaths,
+    agent: AgentId,
+    wrap: Wrap = _as_it_is,
+    *,
+    generation: int = 0,
+    servers: Sequence[str] = (),
+) -> None:
+    """Run ``agent`` with the data directory ``paths`` until cancelled.
+
+    ``wrap`` can insert a recorder or a fault between the agent and its bus. A non-zero
+    ``generation`` is the number of a successor, which waits until its key takes effect. The agent
+    uses the bus at ``servers``, or the engine's own bus if none are given.
+
+    Raises:
+        Malformed: A file in the data directory is invalid or does not match the genesis.
+        KeyFileError: This agent's key cannot be used.
+    """
+    log_to_stderr(agent)
+    if generation:
+        await await_office(paths, agent, generation)
+    folder = paths.successor(agent, generation)
+    paths.make_private(folder)
+    if paths.apart is not None:
+        paths.make_private(paths.secrets)
+        # If a service manager replaces this process, the previous one may still be running.
+        await stay_alone(folder, agent, wait_s(paths))
+    await Room(folder).appears()
+    signer = Ed25519Signer.load_or_create(folder / "key")
+    if not generation:
+        await introduce(paths, AuthorId(agent), signer)
+    found = await constitution(paths)
+    if not generation:
+        check_key(found[0], AuthorId(agent), signer, folder / "key")
+    if servers:
+        show_bus_key(paths, agent)
+    bus = await reach_bus(paths, agent, servers)
+    try:
+        wrapped = wrap(bus, signer, found[0])
+        begun = Agent(agent, signer, found, paths, wrapped, SystemClock(), generation)
+        look_seldom()
+        await begun.run()
+    finally:
+        await bus.close()

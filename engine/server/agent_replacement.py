@@ -1,0 +1,331 @@
+"""The engine's part in replacing an agent: it starts the successor and stops the old process.
+
+The engine makes no decisions. The operator's signed command goes into the log, the old quorum
+commits it, and the next epoch's configuration says which key is valid. After a crash, the engine
+recovers its state from the ledger and the successors' directories.
+"""
+
+import asyncio
+import json
+import sys
+from collections.abc import Callable, Collection, Sequence
+from pathlib import Path
+
+import msgspec
+import structlog
+
+from engine.consensus.clients import submission_in
+from engine.consensus.cluster.agent_generations import (
+    MOST_GENERATIONS,
+    claimants,
+    generations,
+    in_office,
+)
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.operator_requests import (
+    LawWanted,
+    OrderGiven,
+    PolicyStanding,
+    PolicyWanted,
+    ReadingWanted,
+    ReleaseWanted,
+    Standing,
+    StandingWanted,
+    SuccessorWanted,
+    Wish,
+    read_wish,
+)
+from engine.consensus.committee import Committee, Refused
+from engine.consensus.effects import Began
+from engine.consensus.epoch_proof import succeeding
+from engine.consensus.ledger.epoch_file import read_beginnings, write_charters
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.state_machine import Happening
+from engine.core.clock import Clock
+from engine.core.codec import Malformed, decode
+from engine.core.paths import RunPaths
+from engine.core.process.disk_space import RetriedWrites
+from engine.core.process.release import ask_to_start_anew, release_on_disk, release_running
+from engine.core.process.supervisor import Child, Supervisor
+from engine.core.signing import Verifier
+from engine.core.types import (
+    AgentId,
+    AuthorId,
+    CommandId,
+    Configured,
+    Duty,
+    Replaced,
+    Submission,
+)
+from engine.remediation.actuator.socket_reply import refusal
+from engine.server.command_outcomes import Fates
+
+MAIN = Path(__file__).resolve().parents[2] / "main.py"
+
+ANSWER_S = 0.2
+"""Delay before the engine restarts on request, so that its reply is sent first."""
+
+log = structlog.get_logger()
+
+Relay = Callable[[Submission, bytes], str]
+"""A function that submits a signed submission to the log. It returns "" or the reason for refusal."""
+
+
+def agent_child(paths: RunPaths, agent: AgentId, generation: int, name: str) -> Child:
+    """Return the child process definition for one generation of an agent, supervised as ``name``."""
+    argv = [sys.executable, str(MAIN), "agent", "--run-dir", str(paths.root), "--id", agent]
+    if generation:
+        argv += ["--generation", str(generation)]
+    return Child(name, argv, paths.agents / f"{name}.err")
+
+
+def agent_children(
+    paths: RunPaths,
+    agents: Sequence[AgentId],
+    constitution: Genesis | None,
+    elsewhere: Collection[AuthorId],
+) -> list[Child]:
+    """Return the child processes for each agent's active generation and its newest waiting successor.
+
+    Agents in ``elsewhere`` are started externally, but their successors are started here.
+    """
+    children = []
+    for agent in agents:
+        office = in_office(paths, agent, constitution) if constitution is not None else 0
+        here = generations(paths, agent)
+        if office in here or agent not in elsewhere:
+            children.append(agent_child(paths, agent, office, agent))
+        waiting = [it for it in here if it > office]
+        if waiting:
+            children.append(agent_child(paths, agent, waiting[-1], _waiting_name(agent)))
+    return children
+
+
+def _waiting_name(agent: AgentId) -> str:
+    return f"{agent}.next"
+
+
+class Replacements:
+    """Manages successor agents, stores new epoch configurations, and answers operator requests."""
+
+    def __init__(
+        self,
+        paths: RunPaths,
+        replay: Replay,
+        verifier: Verifier,
+        supervisor: Supervisor,
+        clock: Clock,
+        relay: Relay,
+    ) -> None:
+        """Set up for the instance at ``paths``. ``replay`` has already applied its ledger."""
+        self._paths = paths
+        self._replay = replay
+        self._verifier = verifier
+        self._supervisor = supervisor
+        self._clock = clock
+        self._relay = relay
+        self._keys = replay.council.genesis.agent_keys()
+        """The public keys of the processes that currently run under the agents' names."""
+        self._objections: dict[AgentId, str] = {}
+        self._configuring = Configuring(replay)
+        self._fates = Fates(replay)
+        self._began: list[Began] = []
+        self._committee = Committee(replay.council.constitutions[0], verifier)
+        for began in read_beginnings(paths.charters):
+            self._note_beginning(began)
+        self._tasks: set[asyncio.Task[None]] = set()
+        self.ready: Callable[[AgentId], bool] = lambda _: False
+        """Returns whether an agent reports itself as healthy."""
+        self.older: Callable[[], Sequence[AgentId]] = lambda: ()
+        """Returns the agents whose release does not support the newest ledger format."""
+        self.fault_budget: Callable[[], int] = lambda: 0
+        self.writes = RetriedWrites()
+
+    # --- Log events -------------------------------------------------------------------------------
+
+    def followed(self, happenings: Sequence[Happening]) -> None:
+        """Process the events of the newest entry."""
+        self._configuring.followed(happenings)
+        self._fates.followed(happenings)
+        for happening in happenings:
+            if isinstance(happening.operation, Replaced):
+                ignored = happening.kind == "ignored"
+                self._objections[happening.operation.agent] = happening.note if ignored else ""
+        self._hand_over_where_due()
+
+    def _hand_over_where_due(self) -> None:
+        """Switch to the successors once the old epoch has ended, since ending it needs the old agents."""
+        charter = self._replay.council.genesis
+        begun = self._replay.epochs.head[0] > charter.base[0]
+        if self._committee.epoch < charter.epoch and not begun:
+            return
+        now = charter.agent_keys()
+        changed = [agent for agent, key in now.items() if key != self._keys[agent]]
+        self._keys = now
+        for agent in changed:
+            task = asyncio.create_task(self._hand_over(agent))
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+
+    async def _hand_over(self, agent: AgentId) -> None:
+        """Stop the agent's old process, and give its name to the successor."""
+        log.warning("agent_replaced", agent=agent, epoch=self._replay.council.genesis.epoch)
+        await self._supervisor.retire(agent)
+        self._supervisor.rename(_waiting_name(agent), agent)
+
+    def heard(self, _subject: str, payload: bytes) -> None:
+        """Store the proof of a new epoch from a replica's message to submitters."""
+        if b"began" not in payload[:16]:
+            return
+        try:
+            began = decode(payload, Began)
+        except Malformed:
+            return
+        if self._note_beginning(began):
+            self.writes.write("charters", lambda: write_charters(self._paths.charters, self._began))
+            self._hand_over_where_due()
+
+    def _note_beginning(self, began: Began) -> bool:
+        try:
+            self._committee = succeeding(began, self._committee)
+        except Refused:
+            return False
+        self._began.append(began)
+        return True
+
+    # --- Operator requests ------------------------------------------------------------------------
+
+    def answer(self, raw: bytes) -> str:
+        """Handle one signed operator request. Return one line: JSON on success, or a refusal."""
+        council = self._replay.council
+        try:
+            wish = read_wish(raw, council.genesis, self._verifier, self._clock.unix_ms())
+            return self._granted(wish)
+        except Malformed as error:
+            return refusal(str(error))
+
+    def _granted(self, wish: Wish) -> str:
+        match wish:
+            case SuccessorWanted() | ReleaseWanted() if not self._governs(wish.operator):
+                return refusal("it takes another duty than this operator has")
+            case OrderGiven():
+                submission = submission_in(wish.submission)
+                if submission.author != wish.operator:
+                    return refusal("not the operator's own submission")
+                why = self._relay(submission, wish.submission)
+                return refusal(why) if why else "{}"
+            case LawWanted():
+                return self._fates.standing(wish.command, self.older())
+            case ReleaseWanted():
+                return self._run_release(wish.release)
+            case ReadingWanted():
+                return refusal("this door is for orders: run that command here")
+            case PolicyWanted():
+                return msgspec.json.encode(self._configuring.standing()).decode()
+            case SuccessorWanted() | StandingWanted() if wish.agent not in self._keys:
+                known = ", ".join(self._keys)
+                return refusal(f"no agent {wish.agent!r} in this swarm: {known}")
+            case SuccessorWanted():
+                return self._start_successor(wish.agent)
+            case StandingWanted():
+                standing = msgspec.json.encode(self._standing(wish.agent))
+                return json.dumps(json.loads(standing), separators=(",", ":"))
+
+    def _governs(self, operator: AuthorId) -> bool:
+        return self._replay.council.law.lets(operator, Duty.GOVERN)
+
+    @staticmethod
+    def _run_release(wanted: str) -> str:
+        """Restart the engine unless it already runs the release ``wanted``, and return the reply.
+
+        If ``wanted`` is empty, the engine always restarts.
+        """
+        if release_running() == wanted:
+            return '{"anew":false}'
+        if wanted and release_on_disk() != wanted:
+            return refusal("the engine's machine has another release than this command; install it")
+        log.warning("starts_anew", release=wanted)
+        asyncio.get_running_loop().call_later(ANSWER_S, ask_to_start_anew)
+        return '{"anew":true}'
+
+    def _start_successor(self, agent: AgentId) -> str:
+        council = self._replay.council
+        if council.excess:
+            return refusal(
+                f"more than {council.genesis.f} agents are proven to lie; the replicas "
+                "have halted, and no quorum can order anything: people must found a new swarm"
+            )
+        if self._paths.apart is not None:
+            return refusal(
+                f"{agent} has a machine of its own, where no successor can be started yet"
+            )
+        waiting = self._waiting(agent)
+        if waiting == 0:
+            office = in_office(self._paths, agent, council.genesis)
+            waiting = max([office, *claimants(self._paths, agent)]) + 1
+            if waiting > MOST_GENERATIONS:
+                return refusal(f"{agent} was replaced {MOST_GENERATIONS} times in this run")
+            child = agent_child(self._paths, agent, waiting, _waiting_name(agent))
+            self._paths.successor(agent, waiting).mkdir(mode=0o700)
+            self._supervisor.add(child)
+        self._objections.pop(agent, None)
+        return f'{{"generation":{waiting}}}'
+
+    def _waiting(self, agent: AgentId) -> int:
+        """Return the generation of the newest successor that is not yet active, or 0 if there is none."""
+        office = in_office(self._paths, agent, self._replay.council.genesis)
+        later = [it for it in generations(self._paths, agent) if it > office]
+        return later[-1] if later else 0
+
+    def _standing(self, agent: AgentId) -> Standing:
+        council, epochs = self._replay.council, self._replay.epochs
+        ordered = council.changes.pending.get(agent)
+        return Standing(
+            epoch=council.genesis.epoch,
+            executed=epochs.head[0],
+            public_key=council.genesis.agent_keys()[agent],
+            boundary=epochs.boundary or 0,
+            pending_key=ordered.public_key if ordered is not None else b"",
+            generation=self._waiting(agent),
+            ready=self.ready(agent) and self._keys == council.genesis.agent_keys(),
+            convicted=tuple(sorted(council.convicted)),
+            fault_budget=self.fault_budget(),
+            objection=self._objections.get(agent, ""),
+        )
+
+
+class Configuring:
+    """Tracks the effective policy and the outcome of the most recent policy change."""
+
+    def __init__(self, replay: Replay) -> None:
+        """Report on the state that ``replay`` has reached."""
+        self._replay = replay
+        self._answered, self._objection = CommandId(""), ""
+
+    def followed(self, happenings: Sequence[Happening]) -> None:
+        """Process the events of the newest entry."""
+        for happening in happenings:
+            if isinstance(happening.operation, Configured):
+                self._answered = happening.operation.command
+                self._objection = happening.note if happening.kind == "ignored" else ""
+
+    def standing(self) -> PolicyStanding:
+        """Return the current policy status."""
+        council, epochs = self._replay.council, self._replay.epochs
+        since = council.genesis
+        for constitution in reversed(council.constitutions):
+            if constitution.policy != council.genesis.policy:
+                break
+            since = constitution
+        return PolicyStanding(
+            epoch=council.genesis.epoch,
+            executed=epochs.head[0],
+            policy=council.genesis.policy,
+            rules=council.rules.ordered,
+            since_epoch=since.epoch,
+            since_entry=since.base[0] + 1,
+            pending=council.changes.rules,
+            boundary=epochs.boundary or 0,
+            answered=self._answered,
+            objection=self._objection,
+        )

@@ -1,0 +1,125 @@
+"""A replacement agent before takeover: it creates a key, claims the role and follows the ledger.
+
+Until the takeover it neither votes nor submits, because the old epoch may still need the vote of
+the agent that it replaces. It takes over once it has proof that the old epoch has ended, or once
+the next epoch proceeds without it. Its vote log is created before its key, so a key without a vote
+log has lost the log and is invalid.
+"""
+
+import asyncio
+from typing import TYPE_CHECKING
+
+import structlog
+
+from engine.consensus.bus.nats import NatsBus
+from engine.consensus.cluster.agent_generations import publish_claim
+from engine.consensus.cluster.bootstrap import constitution
+from engine.consensus.effects import Renounced
+from engine.consensus.ledger.epoch_file import read_charters, read_proved
+from engine.consensus.ledger.follower import LedgerFollower
+from engine.consensus.ledger.snapshot_keeper import begin_from
+from engine.consensus.ledger.sqlite import SqliteLedger
+from engine.consensus.vote_log import VoteLog
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Signer, Ed25519Verifier
+from engine.core.types import AgentId
+
+if TYPE_CHECKING:
+    from engine.consensus.cluster.genesis import Genesis
+
+LOOK_EVERY_S = 0.05
+
+log = structlog.get_logger()
+
+__all__ = ["await_office", "new_key"]
+
+
+def new_key(paths: RunPaths, agent: AgentId, generation: int) -> Ed25519Signer:
+    """Return the successor's key. On the first start, create the vote log and then the key.
+
+    Raises:
+        VotesDamaged: The key exists, but the record of its votes is lost.
+    """
+    folder = paths.successor(agent, generation)
+    folder.mkdir(mode=0o700, exist_ok=True)
+    made = (folder / "key").exists()
+    VoteLog(folder / "votes", may_begin=not made).close()
+    return Ed25519Signer.load_or_create(folder / "key")
+
+
+async def await_office(paths: RunPaths, agent: AgentId, generation: int) -> None:
+    """Wait until the successor's ledger shows that its key is active and its epoch has begun.
+
+    Raises:
+        Malformed: A file in the data directory is invalid or does not match the genesis.
+        VotesDamaged: The vote log is unusable, so this key is invalid.
+    """
+    signer = new_key(paths, agent, generation)
+    genesis, _, _ = await constitution(paths)
+    verifier, clock = Ed25519Verifier(), SystemClock()
+    store = SqliteLedger(paths.successor(agent, generation) / "ledger.sqlite", genesis)
+    begin_from(paths.engine_ledger, store, read_charters(paths.charters, genesis, verifier))
+    bus = await NatsBus.connect(paths.bus_credential(agent))
+    try:
+        follower = LedgerFollower(
+            bus, genesis, verifier, store, clock, lambda _entry, _received_ns: None, name=agent
+        )
+        following = asyncio.create_task(follower.run())
+        try:
+            await _until_ordered_in(paths, agent, generation, signer, follower, following)
+            await _until_begun(paths, agent, generation, genesis, follower, following)
+        finally:
+            following.cancel()
+            await asyncio.gather(following, return_exceptions=True)
+    finally:
+        await bus.close()
+        store.close()
+
+
+async def _until_ordered_in(
+    paths: RunPaths,
+    agent: AgentId,
+    generation: int,
+    signer: Ed25519Signer,
+    follower: LedgerFollower,
+    following: "asyncio.Task[None]",
+) -> None:
+    """Publish a claim in each epoch until an epoch begins that uses this key."""
+    claimed: Genesis | None = None
+    while not following.done():
+        now = follower.constitution
+        if now.agent_keys()[agent] == signer.public_key:
+            log.info("ordered_in", epoch=now.epoch, after=now.base[0])
+            return
+        if now is not claimed:
+            publish_claim(paths, agent, generation, now, signer)
+            claimed = now
+        await asyncio.sleep(LOOK_EVERY_S)
+    await following
+
+
+async def _until_begun(
+    paths: RunPaths,
+    agent: AgentId,
+    generation: int,
+    genesis: "Genesis",
+    follower: LedgerFollower,
+    following: "asyncio.Task[None]",
+) -> None:
+    """Wait for proof that the old epoch has ended, and store it as the vote log's first record."""
+    votes = VoteLog(paths.successor(agent, generation) / "votes", may_begin=False)
+    try:
+        while not following.done() and all(isinstance(it, Renounced) for it in votes.records):
+            now = follower.constitution
+            for began in read_proved(paths.charters, genesis, Ed25519Verifier()):
+                if began.charter == now:
+                    votes.append((began,))
+                    return
+            if follower.executed > now.base[0]:
+                return
+            await asyncio.sleep(LOOK_EVERY_S)
+    finally:
+        votes.close()
+    if following.done():
+        await following

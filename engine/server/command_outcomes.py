@@ -1,0 +1,81 @@
+"""Tracks the outcomes of recent operator commands, and reports the effective configuration."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.operator_requests import LawStanding
+from engine.consensus.cluster.trust import ENOUGH
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.state_machine import Happening
+from engine.consensus.state_machine.incident_history import newest_results
+from engine.core.codec import encode
+from engine.core.types import AgentId, CommandId, Duty, Post
+
+MAX_FATES = 256
+
+
+class Fate(NamedTuple):
+    """The outcome of one operator command."""
+
+    epoch: int
+    """The epoch in which the command entered the log."""
+    objection: str
+    """Why the command was rejected. Empty if it was accepted."""
+
+
+class Fates:
+    """Records the outcome of each recent operator command."""
+
+    def __init__(self, replay: Replay) -> None:
+        """Report on the state that ``replay`` has reached."""
+        self._replay = replay
+        self._fates: dict[CommandId, Fate] = {}
+
+    def followed(self, happenings: Sequence[Happening]) -> None:
+        """Process the events of the newest entry."""
+        for happening in happenings:
+            command = getattr(happening.operation, "command", None)
+            # Later events also name the command, but only the first says whether it was accepted.
+            if command is not None and command not in self._fates:
+                objection = happening.note if happening.kind == "ignored" else ""
+                self._fates[command] = Fate(self._replay.council.genesis.epoch, objection)
+        while len(self._fates) > MAX_FATES:
+            del self._fates[next(iter(self._fates))]
+
+    def standing(self, command: CommandId, older: Sequence[AgentId]) -> str:
+        """Return the effective configuration and the outcome of ``command``, as JSON."""
+        council, epochs = self._replay.council, self._replay.epochs
+        fate = self._fates.get(command)
+        amendments = amendments_of(council.genesis)
+        ordered, duties = amendments.fleet, amendments.duties
+        standing = LawStanding(
+            epoch=council.genesis.epoch,
+            executed=epochs.head[0],
+            boundary=epochs.boundary or 0,
+            fold=council.law.fold,
+            fleet=council.manifest,
+            paused={name: timed.order.until_ms for name, timed in council.planned.items()},
+            older=tuple(older),
+            answered=fate is not None,
+            objection=fate.objection if fate else "",
+            ordered_in=fate.epoch if fate else None,
+            policy=council.rules.in_words(),
+            results=newest_results(council.memory, ENOUGH),
+            catalogue=encode(council.law.catalogue),
+            founding=b"" if ordered is not None else encode(council.founding.fleet),
+            people={it: duties.get(it, Duty.GOVERN) for it in council.genesis.operators},
+            invited={name: it.until_ms for name, it in amendments.invitations.items()},
+            agents={it: amendments.places.get(it, "") for it in council.genesis.agent_keys()},
+            posts={name: amendments.places.get(name, "") for name in amendments.posts},
+            issuers=amendments.issuers,
+            join_tokens=amendments.join_tokens,
+            node_keys={
+                name: it.public_key
+                for name, it in amendments.posts.items()
+                if it.post is Post.HANDS
+            },
+        )
+        return msgspec.json.encode(standing).decode()

@@ -1,0 +1,154 @@
+"""Saves a data directory to a single file, whether or not the instance is running."""
+
+import os
+import secrets
+import shlex
+import shutil
+import sqlite3
+from collections.abc import Callable
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from engine.consensus.cluster import genesis as genesis_file
+from engine.consensus.ledger.integrity import ledger_damage
+from engine.core.codec import Malformed
+from engine.core.io.files import PRIVATE
+from engine.core.paths import RunPaths
+from engine.server.data_dir.archive import FORMAT, SPARE_BYTES, Heading, Writer, reading, writing
+from engine.server.data_dir.contents import MIB
+from engine.server.data_dir.snapshot import Moment, copy_database, files_below, hold, size_of
+
+Progress = Callable[[int, int], None]
+"""A callback that receives the number of bytes done and the total."""
+_LEDGER_FILES = "engine/consensus/ledger."
+"""The path prefix of the engine's ledger and its archives in a backup."""
+
+
+def back_up(paths: RunPaths, target: Path, now_ms: int, told: Progress) -> Heading:
+    """Back up the data directory ``paths`` to the file ``target``, atomically.
+
+    The new file is read back and verified before it replaces an older backup.
+
+    Raises:
+        Malformed: There is no instance or not enough space, ``target`` exists and is not a backup,
+            or the new file does not verify.
+    """
+    genesis = genesis_file.read(paths.genesis)
+    _check_target(paths.root, target)
+    scratch = target.with_name(f"{target.name}.{secrets.token_hex(4)}")
+    copy = scratch.with_name(f"{scratch.name}.sqlite")
+    with hold(paths.root) as moment:
+        databases = [size_of(database) for database in moment.databases.values()]
+        ledger = sum(
+            size for name, size in files_below(paths.root) if name.startswith(_LEDGER_FILES)
+        )
+        check_room(target.parent, moment.size + max([ledger, *databases]))
+        heading = Heading(
+            format=FORMAT,
+            name=genesis.name,
+            cluster=genesis.cluster.hex(),
+            agents=genesis.n,
+            made_ms=now_ms,
+            run=str(paths.root.resolve()),
+            files=len(moment.databases) + len(moment.read) + len(moment.large),
+            size=moment.size,
+        )
+        # Databases count twice, because they are copied and then packed.
+        heard = counting(moment.size + sum(databases), told)
+        try:
+            descriptor = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE)
+            with os.fdopen(descriptor, "wb") as file:
+                with writing(file, heading, heard) as archive:
+                    _add_all(archive, paths.root, moment, copy, heard)
+                file.flush()
+                os.fsync(descriptor)
+            if damage := _damage_in(scratch, genesis):
+                kept = "The older backup is unchanged" if target.exists() else "Nothing was saved"
+                raise Malformed(
+                    f"{target}: the new backup does not verify: {damage}. {kept}. "
+                    f"Run main.py doctor --run-dir {shlex.quote(str(paths.root))}"
+                )
+            scratch.replace(target)
+        except sqlite3.Error as error:
+            raise Malformed(
+                f"{target}: cannot copy a database: {error}. Nothing was replaced. Check both disks."
+            ) from None
+        finally:
+            for left in (scratch, copy, copy.with_name(f"{copy.name}-journal")):
+                left.unlink(missing_ok=True)
+    return heading
+
+
+def _damage_in(backup: Path, genesis: genesis_file.Genesis) -> str:
+    """Verify the checksum of ``backup`` and the engine's ledger in it. Return a description of any damage."""
+    with TemporaryDirectory(dir=backup.parent, prefix=f"{backup.name}.") as folder:
+        try:
+            with reading(backup) as written:
+                written.unpack(Path(folder), lambda _: None, only=_LEDGER_FILES)
+        except Malformed:
+            return "the file cannot be read back"
+        ledger = RunPaths(Path(folder)).engine_ledger
+        damage = ledger_damage(ledger, genesis) if ledger.exists() else ""
+    return damage and f"in the engine's ledger, {damage.replace(f'{folder}/', '')}"
+
+
+def _add_all(
+    archive: Writer, root: Path, moment: Moment, copy: Path, heard: Callable[[int], None]
+) -> None:
+    for name, data in moment.read.items():
+        archive.add(name, data, _mode_of(root / name))
+    for name in moment.large:
+        archive.add_file(name, root / name, _mode_of(root / name))
+    for name, database in moment.databases.items():
+        os.close(os.open(copy, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE))
+        copy_database(database, copy, heard)
+        archive.add_file(name, copy)
+        copy.unlink()
+
+
+def _mode_of(path: Path) -> int:
+    return path.stat().st_mode & 0o777
+
+
+def _check_target(root: Path, target: Path) -> None:
+    folder = target.resolve().parent
+    if not folder.is_dir():
+        raise Malformed(f"{target}: there is no such folder; make it first")
+    if target.is_dir():
+        raise Malformed(f"{target}: this is a folder; name a file in it")
+    if folder.is_relative_to(root.resolve()):
+        raise Malformed(f"{target}: lies in the run itself; name a file outside, on another disk")
+    if target.exists():
+        try:
+            with reading(target):
+                pass
+        except Malformed:
+            raise Malformed(
+                f"{target}: there is another file, and no backup; name a new one"
+            ) from None
+
+
+def check_room(folder: Path, needed: int) -> None:
+    """Check that the disk of ``folder`` has room for ``needed`` bytes.
+
+    Raises:
+        Malformed: It does not. The message gives the free and the required space.
+    """
+    free = shutil.disk_usage(folder).free
+    if free < needed + SPARE_BYTES:
+        raise Malformed(
+            f"{folder}: {free // MIB} MiB are free, and up to {(needed + SPARE_BYTES) // MIB} MiB are "
+            "needed; make room, or name a place on another disk"
+        )
+
+
+def counting(total: int, told: Progress) -> Callable[[int], None]:
+    """Return a callback that adds up byte counts and reports the running total to ``told``."""
+    done = 0
+
+    def heard(more: int) -> None:
+        nonlocal done
+        done += more
+        told(min(done, total), total)
+
+    return heard

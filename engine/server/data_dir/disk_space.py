@@ -1,0 +1,60 @@
+"""Decides when the data directory's disk is low enough to notify, or too full for voting. No I/O."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from engine.core.io.files import FULL_BYTES
+from engine.server.data_dir.contents import GIB, KIB, MIB, Use
+
+LOW_SHARE = 10
+"""A notification is sent when less than 1/``LOW_SHARE`` of the disk is free."""
+LOW_BYTES = 4 * GIB
+"""Upper limit of the low-space threshold. This leaves time to free space however fast logs grow."""
+
+
+class Space(NamedTuple):
+    """The free and total size of a file system, in bytes."""
+
+    free: int
+    total: int
+
+
+def bound_of(space: Space) -> int:
+    """Return the lowest threshold that the free space is below, or 0 if there is enough space.
+
+    Each threshold is half of the previous one, so that the message does not change with every byte.
+    """
+    bound = max(min(space.total // LOW_SHARE, LOW_BYTES), 4 * FULL_BYTES)
+    if space.free >= bound:
+        return 0
+    while bound // 2 > max(space.free, FULL_BYTES):
+        bound //= 2
+    return bound
+
+
+def in_words(size: int) -> str:
+    """Format a number of bytes with a binary unit."""
+    for unit, name in ((GIB, "GiB"), (MIB, "MiB"), (KIB, "KiB")):
+        if size >= unit:
+            return f"{size / unit:.1f} {name}" if size < 10 * unit else f"{size // unit} {name}"
+    return f"{size} bytes"
+
+
+def trouble_in_words(space: Space, root: str) -> str:
+    """Describe the effect of low disk space on the instance in ``root``. Return "" if there is enough."""
+    # True wherever the agents run: those on other nodes do not use this disk.
+    effect = (
+        "agents on this node vote on nothing, and repairs stop unless other nodes have a quorum"
+    )
+    if space.free < FULL_BYTES:
+        return f"the disk of {root} is full: {effect}"
+    if bound := bound_of(space):
+        return f"the disk of {root} has under {in_words(bound)} left: when it is full, {effect}"
+    return ""
+
+
+def remedy_in_words(uses: Sequence[Use], root: str) -> str:
+    """Return advice for freeing disk space. ``uses`` must be sorted with the largest file first."""
+    total = sum(it.size for it in uses)
+    largest = f", most of it {uses[0].name} ({in_words(uses[0].size)})" if uses else ""
+    return f"make room there; the run itself has {in_words(total)}{largest}: main.py doctor --run-dir {root}"

@@ -1,0 +1,30 @@
+"""Rotates large logs by copying and truncating them, so that writers keep using the same file."""
+
+import os
+import shutil
+from collections.abc import Iterable
+from pathlib import Path
+
+from engine.server.data_dir.contents import LOG_BYTES, OLDER, kind_of
+
+
+def cut_off(root: Path, sizes: Iterable[tuple[str, int]], most: int = LOG_BYTES) -> list[str]:
+    """Rotate each log in the data directory that is larger than ``most`` bytes, and return their names.
+
+    The writer has the file open for appending, so it is copied and truncated instead of renamed.
+    """
+    cut = []
+    for name, size in sizes:
+        kind = kind_of(name)
+        if kind is None or not kind.is_log or size <= most or name.endswith(OLDER):
+            continue
+        path = root / name
+        older = path.with_name(path.name + OLDER)
+        try:
+            shutil.copyfile(path, older)
+        except OSError:
+            # There is no space for the copy. Discard the old log lines.
+            older.unlink(missing_ok=True)
+        os.truncate(path, 0)
+        cut.append(name)
+    return cut

@@ -1,0 +1,130 @@
+"""Restores a data directory from a backup, so that no later vote or action is repeated."""
+
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from engine.consensus.cluster import genesis as genesis_file
+from engine.consensus.cluster.bootstrap import check_pins
+from engine.consensus.effects import Renounced
+from engine.consensus.ledger.byzantine_evidence import convicts
+from engine.consensus.ledger.integrity import ledger_damage
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger
+from engine.consensus.state_machine import Council
+from engine.consensus.vote_log import VoteLog, VotesDamaged
+from engine.core.codec import Malformed
+from engine.core.io.files import whole_folder
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Verifier
+from engine.remediation.actuator.journal import Journal
+from engine.server.data_dir.archive import Heading, reading
+from engine.server.data_dir.backup import Progress, check_room, counting
+from engine.server.data_dir.lost_actions import note_lost_actions
+
+
+class Restored(NamedTuple):
+    """A summary of a restored backup."""
+
+    heading: Heading
+    entries: int
+    """The number of entries in the longest ledger."""
+    open_incidents: int
+    lost_actions: int
+    """The number of steps that may have been executed after the backup, with an unknown outcome."""
+    frozen: bool
+    """Whether automation was frozen when the backup was taken."""
+    ledger_damage: str = ""
+    """A description of damage in the engine's ledger. It can be non-empty only after a forced restore."""
+
+
+def restore(
+    archive: Path, run: Path, now_ms: int, told: Progress, *, force: bool = False
+) -> Restored:
+    """Create the data directory ``run`` from the backup ``archive``, atomically.
+
+    With ``force``, the backup is restored even if the engine's ledger in it has a gap or other damage.
+
+    Raises:
+        Malformed: The directory is not empty, the clock is behind the backup's time, or the file is
+            not an intact backup.
+    """
+    if run.exists() and (not run.is_dir() or any(run.iterdir())):
+        raise Malformed(
+            f"{run}: is not empty; name a new folder, a run is never restored over another"
+        )
+    with reading(archive) as backup:
+        heading = backup.heading
+        if now_ms <= heading.made_ms:
+            raise Malformed(
+                f"{archive}: made {(heading.made_ms - now_ms) // 1000 + 1} s after what this machine's "
+                "clock says now; set the clock first, or agents would count anew what they signed"
+            )
+        run.parent.mkdir(parents=True, exist_ok=True)
+        check_room(run.parent, heading.size)
+        with whole_folder(run) as scratch:
+            paths = RunPaths(scratch).make()
+            # Unpacking is half of the progress. Replaying the log takes about as long.
+            backup.unpack(scratch, counting(heading.size, lambda done, all_: told(done, 2 * all_)))
+            damage = _ledger_damage(paths)
+            if damage and not force:
+                raise Malformed(
+                    f"{archive}: the engine's ledger in this backup is damaged: {damage}. Nothing was "
+                    "restored. Use another backup, or add --force if agents still have the entries."
+                )
+            _renounce(paths, view=now_ms)
+            return _look_through(paths, heading, now_ms, told)._replace(ledger_damage=damage)
+
+
+def _ledger_damage(paths: RunPaths) -> str:
+    if not paths.engine_ledger.exists():
+        return ""
+    damage = ledger_damage(paths.engine_ledger, genesis_file.read(paths.genesis))
+    return damage.replace(f"{paths.root}/", "")
+
+
+def _renounce(paths: RunPaths, view: int) -> None:
+    """Make each agent abandon all views in which it may have voted since the backup. Those votes are lost.
+
+    ``view`` is the current Unix time in milliseconds. A view change takes at least about 100 ms, so
+    no view has reached that number, and each restore also skips the views that followed the
+    previous one.
+    """
+    for votes in sorted(paths.agents.glob("*/votes")):
+        try:
+            log = VoteLog(votes, may_begin=False)
+        except VotesDamaged:
+            continue  # The agent will refuse to start and explain the fix.
+        try:
+            log.append((Renounced(view),))
+        finally:
+            log.close()
+
+
+def _look_through(paths: RunPaths, heading: Heading, now_ms: int, told: Progress) -> Restored:
+    """Replay the restored ledgers as at startup, and mark the actions that may have run since."""
+    genesis, verifier = genesis_file.read(paths.genesis), Ed25519Verifier()
+    rules, manifest = check_pins(genesis, paths.policy, paths.manifest)
+    council = Council(genesis, rules, manifest, verifier, convicts(verifier))
+    replay = Replay(council)
+    ledgers = [paths.engine_ledger, *sorted(paths.agents.glob("*/ledger.sqlite"))]
+    for path in filter(Path.exists, ledgers):
+        # The owner of a damaged ledger reports that when it starts, and can fetch it from the others.
+        with (
+            suppress(LedgerDamaged),
+            closing(SqliteLedger(path, genesis, detach_after_gap=path == ledgers[0])) as ledger,
+        ):
+            # An agent's ledger may be longer than the engine's, and may lack its oldest entries.
+            head, last = replay.epochs.head, ledger.head[0]
+            if ledger.chain_at(head[0]) == head[1]:
+                for entry in ledger.read_all(head[0] + 1):
+                    replay.apply(entry)
+                    told(last + entry.sequence_number, 2 * last)
+    with closing(Journal(paths.actuator / "journal.sqlite")) as journal:
+        return Restored(
+            heading=heading,
+            entries=replay.epochs.head[0],
+            open_incidents=len(list(council.open_incidents)),
+            lost_actions=note_lost_actions(council, journal, now_ms),
+            frozen=journal.frozen,
+        )

@@ -1,0 +1,613 @@
+"""The engine: follows the swarm's log, serves UI clients, and relays operator commands.
+
+This is the composition root of an instance, used once the swarm is started and bootstrapped
+(``engine.server.start``). The engine has no key with which it could vote, approve or act. It
+relays only what an operator has signed, and it verifies the entries that it shows against their
+commit certificates.
+"""
+
+import asyncio
+import os
+import random
+import secrets
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import structlog
+from msgspec.structs import replace
+
+from engine.agents.probe_evidence import awaited, in_question
+from engine.config.loader import repository_of, settings_of, unordered
+from engine.config.reload import heed_settings
+from engine.consensus.bus.nats import NatsBus
+from engine.consensus.cluster import bootstrap as founding
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules
+from engine.consensus.ledger.byzantine_evidence import convicts, evidence_of
+from engine.consensus.ledger.follower import LedgerFollower
+from engine.consensus.ledger.mirroring import Diverged
+from engine.consensus.ledger.reading import write_proof
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper
+from engine.consensus.ledger.sqlite import SqliteLedger
+from engine.consensus.state_machine import Council, Happening
+from engine.core.clock import Clock
+from engine.core.codec import Malformed, decode
+from engine.core.net.access import Listen
+from engine.core.net.certificates import first_in, own_certificate, read_pem
+from engine.core.paths import RunPaths
+from engine.core.process.disk_space import RetriedWrites
+from engine.core.process.garbage_collection import look_seldom
+from engine.core.process.supervisor import Supervisor
+from engine.core.process.until import until
+from engine.core.process.wall_clock import heed_wall_clock
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import (
+    ActedAlone,
+    AgentId,
+    AuthorId,
+    Convicted,
+    Entry,
+    Frozen,
+    Knows,
+    Thawed,
+    TraceEvent,
+    Tried,
+    Vitals,
+)
+from engine.incidents.message_trace import Trace
+from engine.incidents.state_history import Sightings, read_beside
+from engine.incidents.views import Projection
+from engine.notify.summary.impact import Feelings
+from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.server.agent_replacement import Replacements
+from engine.server.commit_lookup import CommitNaming
+from engine.server.first_operator import FirstOperator
+from engine.server.housekeeping import Housekeeping
+from engine.server.incident_logs import IncidentLogs
+from engine.server.live_telemetry import Sources
+from engine.server.node_monitor import NodeMonitor
+from engine.server.nodes.bus_access import keep_gate
+from engine.server.nodes.engine_reporter import OwnEyes
+from engine.server.nodes.enrolment import Enrolment, awaited_key, keep_word
+from engine.server.nodes.report_intake import ReportIntake
+from engine.server.nodes.reports import without_moved
+from engine.server.notifier_client import LOOK_EVERY_S, Informer, situation_of
+from engine.server.operator_commands import BackChannel, Knock
+from engine.server.remote_reads import Readings
+from engine.server.runbook_lookup import RunbookNaming
+from engine.stream.deploy_commands import Deployer
+from engine.stream.drill_commands import Drills
+from engine.stream.hub import Hub, open_hub
+from engine.stream.metrics import Metric, of_process
+from engine.stream.remote_listener import outside_of
+from engine.stream.state import Health, ScreenState
+from engine.stream.wire import Event, Lane
+from engine.telemetry.buffer import Tape
+from engine.telemetry.collector import Collector
+from engine.telemetry.ignored_services import other_names
+from engine.telemetry.records import Point, Span
+from engine.telemetry.samples import Observation
+from engine.telemetry.sliding_window import SlidingWindow
+from engine.telemetry.source_register import SourceRegister
+from engine.telemetry.span_intake import serve_span_intake
+
+if TYPE_CHECKING:
+    from engine.consensus.ledger.dynamodb import Mirror
+
+SHOW_EVERY_S = 0.1
+"""Interval between UI states. The hub sends nothing if nothing has changed."""
+ANSWERS_EVERY_S = 1.0
+"""Interval for rereading the list of ignored service names."""
+_PAIR, _FIVE = b"\x92", b"\x95"
+"""MessagePack prefixes of an agent's release message (2 items) and probe result (5 items). Vitals are longer."""
+MAX_TOLD = 8192
+"""Maximum number of trace events that wait for the next UI state, which is at most 0.1 s away."""
+
+log = structlog.get_logger()
+
+
+def _write_evidence(proof: Convicted, path: Path) -> None:
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    write_proof(evidence_of(proof), path)
+
+
+class Engine:
+    """The engine of one bootstrapped instance."""
+
+    def __init__(
+        self,
+        paths: RunPaths,
+        constitution: tuple[Genesis, Rules, Manifest],
+        bus: NatsBus,
+        supervisor: Supervisor,
+        clock: Clock,
+        listen: Listen,
+        deployer: Deployer | None = None,
+        drills: Drills | None = None,
+        knock: Knock | None = None,
+        *,
+        has_teller: bool = False,
+        named_operators: Mapping[AuthorId, bytes] | None = None,
+    ) -> None:
+        """Open the engine's copy of the ledger and apply its entries.
+
+        ``knock`` sends a freeze command to the actuator if that runs on another machine.
+        ``has_teller`` says whether a notifier is running.
+        """
+        genesis, rules, manifest = constitution
+        verifier = Ed25519Verifier()
+        self._paths = paths
+        self._bus = bus
+        self._clock = clock
+        self._supervisor = supervisor
+        self._council = Council(genesis, rules, manifest, verifier, convicts(verifier))
+        self._replay = Replay(self._council)
+        self._settings = settings_of(paths)
+        self._window = SlidingWindow(manifest, awaits_all=self._settings is None)
+        if self._settings is not None:
+            self._window.alerts_last_ms = self._settings.alerts.last_ms
+        self._another_fleet = asyncio.Event()
+        self._trace = Trace(paths.trace)
+        self._sightings = Sightings(paths.sightings)
+        self._tape = Tape(paths.tape, is_rehearsal=self._settings is None)
+        resources = self._settings.resources if self._settings is not None else {}
+        self._register = SourceRegister()
+        self._projection = Projection(self._council, self._window, resources, self._register)
+        self._projection.questions.pages = self._settings.health if self._settings else {}
+        self._store = SqliteLedger(paths.engine_ledger, genesis)
+        self._writes = RetriedWrites()
+        self._back_channel = BackChannel(
+            paths, self._replay, verifier, bus, clock, deployer, drills, knock
+        )
+        self._places = ReportIntake(
+            lambda: (self._council.genesis, self._council.manifest),
+            *(verifier, clock, self._see_elsewhere, self._window.remember, self._register),
+        )
+        self._nodes = NodeMonitor(paths, self._council, manifest, verifier, clock)
+        self._places.on_report = self._nodes.take_report
+        self._snapshots = SnapshotKeeper(self._replay, self._store, self._projection.story)
+        following = self._snapshots.start()
+        self._window.follow(self._council.manifest)
+        for entry, received_ms in self._store.read_stamped(following):
+            self._fold(entry, received_ms)
+        self._snapshots.settle()
+        self._replacements = Replacements(
+            paths, self._replay, verifier, supervisor, clock, self._back_channel.bring_in
+        )
+        self._replacements.writes = self._writes
+        self._back_channel.grant = self._replacements.answer
+        self._back_channel.read = Readings(paths, self._replay, verifier, clock).answer
+        self._back_channel.join = Enrolment(paths, self._replay, verifier, clock).answer
+        self._first_operator = FirstOperator(
+            paths, self._council, named_operators or {}, clock, self._back_channel.bring_in
+        )
+        self._back_channel.enrol_first = self._first_operator.answer
+        self._own_eyes = OwnEyes(paths, lambda: self._council.genesis, clock)
+        self._follower = LedgerFollower(bus, genesis, verifier, self._store, clock, self._taken)
+        self._shown = ScreenState()
+        self._listen = listen
+        self._deployer = deployer
+        self._drills = drills
+        self._formats: dict[AgentId, int] = {}
+        """The newest ledger format that each agent's release supports."""
+        self._told: list[Event] = []
+        """The trace events to send with the next UI state."""
+        self._informer = Informer(
+            paths, self._replay, verifier, clock, self._back_channel.bring_in, has_teller=has_teller
+        )
+        self._folder = Housekeeping(paths.private)
+        self._runbooks = RunbookNaming(paths, self._council)
+        self._incident_logs = IncidentLogs(paths.engine_ledger, self._council, clock)
+        self._commits = CommitNaming(repository_of(self._settings, paths))
+        self._warnings: list[str] = []
+        """Warnings about the engine itself, shown in the UI in addition to escalations."""
+
+    async def run(self) -> None:
+        """Follow the log, collect telemetry, serve UI clients and feed the notifier, until cancelled."""
+        await self._bus.subscribe("status.*", self._vitals)
+        await self._bus.subscribe("trace.*", self._traced)
+        await self._bus.subscribe("ordered.*", self._replacements.heard)
+        self._replacements.ready = self._is_well
+        self._replacements.fault_budget = self._fault_budget
+        self._replacements.older = self._older
+        # Random rather than time-based, so that two starts within a second get different IDs.
+        epoch = 1 + secrets.randbelow((1 << 32) - 1)
+        look_seldom()
+        try:
+            async with (
+                open_hub(
+                    self._paths,
+                    epoch=epoch,
+                    on_command=self._back_channel.take,
+                    listen=self._listen,
+                    metrics=self._metrics,
+                    constitution=lambda: self._council.genesis,
+                    awaited=lambda it: (
+                        awaited_key(self._paths, it, self._clock.unix_ms())
+                        or self._first_operator.key_of(it)
+                    ),
+                ) as hub,
+                serve_freeze_socket(self._paths.swarm_socket, self._replacements.answer),
+                asyncio.TaskGroup() as tasks,
+            ):
+                tasks.create_task(self._follower.run())
+                tasks.create_task(self._writes.run())
+                tasks.create_task(self._watch_fleet())
+                tasks.create_task(self._watch_probe())
+                tasks.create_task(self._show(hub))
+                tasks.create_task(heed_wall_clock(self._clock, self._watch_anew))
+                tasks.create_task(
+                    heed_settings(self._paths, lambda: self._settings, self._another_fleet)
+                )
+                tasks.create_task(self._tell_people())
+                tasks.create_task(self._folder.run())
+                tasks.create_task(self._runbooks.run())
+                tasks.create_task(self._commits.run())
+                tasks.create_task(self._heed_answers())
+                if self._deployer is not None:
+                    tasks.create_task(self._deployer.run())
+                self._tell_aws(tasks)
+                if self._paths.apart is None:
+                    await self._places.listen(self._bus)
+                    tasks.create_task(self._nodes.run(self._bus, self._refresh_resources))
+                    tasks.create_task(self._own_eyes.run(self._bus))
+                    tasks.create_task(
+                        keep_gate(
+                            *(self._paths, lambda: self._council.genesis, self._supervisor),
+                            *(self._bus, self._has_trouble),
+                        )
+                    )
+        finally:
+            self._back_channel.close()
+            if self._drills is not None:
+                await self._drills.close()
+            self._trace.close()
+            self._sightings.close()
+            self._incident_logs.close()
+            self._tape.close()
+            self._store.close()
+
+    # --- Log --------------------------------------------------------------------------------------
+
+    def _taken(self, entry: Entry, _received_ns: int) -> None:
+        """Apply an entry that the follower has verified. The follower stores it as soon as the disk allows."""
+        self._replacements.followed(self._fold(entry, self._follower.received_ms))
+        self._snapshots.settle()
+
+    def _fold(self, entry: Entry, received_ms: int) -> Sequence[Happening]:
+        fleet = self._council.manifest
+        happenings = self._replay.apply(entry)
+        if self._council.manifest != fleet:
+            self._window.follow(self._council.manifest)
+            if self._council.manifest.watched != fleet.watched:
+                self._another_fleet.set()
+        for happening in happenings:
+            # Also when ignored: the node did act, even if the service has moved since.
+            if isinstance(happening.operation, ActedAlone):
+                self._places.absences.acted(happening.author, happening.operation)
+            if isinstance(happening.operation, Frozen | Thawed) and happening.kind != "ignored":
+                self._writes.write(
+                    "freeze", partial(keep_word, self._paths, entry, happening.author)
+                )
+        self._projection.ordered(entry, happenings, received_ms)
+        self._snapshots.folded(entry.sequence_number)
+        for culprit, proof in self._replay.proofs.items():
+            path = self._paths.evidence / f"{culprit}.json"
+            if not path.exists():
+                self._writes.write(path.name, partial(_write_evidence, proof, path))
+        return happenings
+
+    def _is_well(self, agent: AgentId) -> bool:
+        """Check whether the UI currently shows ``agent`` as healthy."""
+        return agent in self._shown.agents and self._shown.agents[agent].health is Health.OK
+
+    def _fault_budget(self) -> int:
+        swarm = self._shown.swarm
+        return swarm.budget if swarm is not None else 0
+
+    # --- Telemetry for the UI ---------------------------------------------------------------------
+
+    async def _watch_fleet(self) -> None:
+        """Collect telemetry for the UI, and restart the collection whenever the fleet changes."""
+        while True:
+            await until(self._another_fleet, self._collect())
+            self._register.begin_anew()
+            self._places.forget_all()
+            self._settings = settings_of(self._paths)
+            self._refresh_resources()
+            self._projection.questions.pages = self._settings.health if self._settings else {}
+            if self._settings is not None:
+                self._window.alerts_last_ms = self._settings.alerts.last_ms
+
+    def _refresh_resources(self) -> None:
+        own = self._settings.resources if self._settings else {}
+        self._projection.resources = self._nodes.resources(own)
+
+    async def _heed_answers(self) -> None:
+        """Periodically reload the service names that the user has chosen to ignore."""
+        while True:
+            self._projection.questions.others = other_names(self._paths)
+            await asyncio.sleep(ANSWERS_EVERY_S)
+
+    def _watch_anew(self) -> None:
+        """After a wall-clock jump, discard the telemetry window and restart all sources."""
+        self._window.begin_anew(
+            SlidingWindow(self._council.manifest, awaits_all=self._window.awaits_all)
+        )
+        self._another_fleet.set()
+
+    def _in_question(self) -> frozenset[str]:
+        named = in_question(self._council.open_incidents, self._council.manifest)
+        return named | awaited(self._window, self._clock.unix_ms())
+
+    async def _collect(self) -> None:
+        settings = self._settings
+        self._places.await_all()
+        if settings is not None:
+            place = self._council.genesis.n
+            await Sources(
+                settings,
+                self._paths,
+                place,
+                "engine",
+                self._see,
+                self._clock,
+                self._tape.take,
+                self._council.manifest,
+                self._remember,
+                relays_to=place,
+                register=self._register,
+                in_question=self._in_question,
+                agents=place,
+                answered=self._paths.engine_ledger.with_name("answered"),
+                on_line=self._incident_logs.add,
+            ).run()
+            return
+        async with serve_span_intake(self._paths, self._tape.take, self._clock):
+            await founding.appearance(self._paths.endpoints)
+            endpoints = read_endpoints(self._paths.endpoints)
+            await Collector(
+                endpoints,
+                self._council.manifest,
+                self._window,
+                self._clock,
+                phase_ms=500,
+                on_seen=self._tape.see,
+                on_line=self._incident_logs.add,
+            ).run()
+
+    def _see(self, seen: Observation) -> None:
+        self._nodes.see(seen)
+        seen = without_moved(seen, self._council.manifest, "")
+        self._see_elsewhere(seen)
+        self._own_eyes.see(seen)
+
+    def _see_elsewhere(self, seen: Observation) -> None:
+        self._window.add(seen)
+        self._tape.see(seen)
+
+    def _remember(self, record: Point | Span) -> None:
+        self._window.remember(record)
+        self._own_eyes.remember(record)
+
+    async def _watch_probe(self) -> None:
+        """Follow the SLO probe's per-second log for the UI. Its signed reports are in the ledger."""
+        await founding.appearance(self._paths.probe_log)
+        with self._paths.probe_log.open("rb") as file:
+            pending = b""
+            while True:
+                pending += file.read()
+                *lines, pending = pending.split(b"\n")
+                for line in lines:
+                    self._projection.probed(line)
+                await asyncio.sleep(0.5)
+
+    def _vitals(self, subject: str, payload: bytes) -> None:
+        if payload[:1] == _PAIR and self._heard_release(subject, payload):
+            return
+        if payload[:1] == _FIVE and self._heard_user(subject, payload):
+            return
+        try:
+            vitals = decode(payload, Vitals)
+        except Malformed as error:
+            log.warning("vitals_malformed", subject=subject, why=str(error))
+            return
+        # The bus lets each agent publish only on its own subject, which prevents impersonation.
+        if subject == f"status.{vitals.agent}":
+            self._projection.heard(vitals, self._clock.unix_ms())
+
+    def _heard_release(self, subject: str, payload: bytes) -> bool:
+        """Record the newest format that an agent supports. Return False if ``payload`` is another message."""
+        try:
+            knows = decode(payload, Knows)
+        except Malformed:
+            return False
+        if subject == f"status.{knows.agent}":
+            self._formats[knows.agent] = knows.fold
+        return True
+
+    def _heard_user(self, subject: str, payload: bytes) -> bool:
+        """Record an agent's user-facing probe result. Return False if ``payload`` is another message."""
+        try:
+            tried = decode(payload, Tried)
+        except Malformed:
+            return False
+        if subject == f"status.{tried.agent}":
+            self._projection.tried(tried)
+        return True
+
+    def _older(self) -> list[AgentId]:
+        """Return the agents that have not reported support for the newest ledger format."""
+        agents = self._council.genesis.agent_keys()
+        return [agent for agent in agents if self._formats.get(agent, 1) < NEWEST.fold]
+
+    def _traced(self, subject: str, payload: bytes) -> None:
+        try:
+            events = decode(payload, tuple[TraceEvent, ...])
+        except Malformed as error:
+            log.warning("trace_malformed", subject=subject, why=str(error))
+            return
+        kept = self._trace.add([event for event in events if subject == f"trace.{event.receiver}"])
+        self._told += [Event(Lane.TRACE, trace=event) for event in kept]
+        del self._told[:-MAX_TOLD]
+
+    async def _show(self, hub: Hub) -> None:
+        while True:
+            self._shown = self._projection.state(
+                self._clock.unix_ms(),
+                processes=self._supervisor.states,
+                trace=self._trace,
+                bus_dropped=self._bus.dropped,
+                notices=(
+                    *self._folder.notices,
+                    *self._ledger_notices(),
+                    *self._runbooks.notices,
+                    *self._warnings,
+                    *self._edited(),
+                    *self._places.absences.notices(self._clock.unix_ms()),
+                    *self._informer.notices,
+                ),
+            )
+            self._shown = self._nodes.shown(self._runbooks.shown(self._shown))
+            if self._drills is not None:
+                self._shown = replace(self._shown, drill=self._drills.row)
+            if self._deployer is not None:
+                self._shown = replace(self._shown, deploys=dict(self._deployer.rows))
+            hub.tell([*self._projection.news(), *self._told])
+            self._told.clear()
+            hub.publish(self._incident_logs.in_state(self._shown))
+            self._sightings.see(self._shown, self._clock.monotonic_ns())
+            await asyncio.sleep(SHOW_EVERY_S)
+
+    def _ledger_notices(self) -> list[str]:
+        fault = self._follower.fault
+        return [] if fault is None else [fault.notice]
+
+    def _edited(self) -> list[str]:
+        """Return a notice if resource bindings were edited in the settings but not yet applied."""
+        names = unordered(self._council.manifest, self._settings)
+        if not names:
+            return []
+        why = "other commands in the settings than were ordered, so nothing is done there"
+        return [f"{', '.join(names)}: {why}; have them ordered: main.py fleet set FILE"]
+
+    def _metrics(self) -> Iterable[Metric]:
+        yield from of_process()
+        swarm = self._shown.swarm
+        if swarm is not None:
+            yield Metric("ready", swarm.ready, "Whether a quorum of agents is well.")
+            yield Metric("view", swarm.view, "View that f+1 agents are in.")
+            yield Metric("executed", swarm.executed, "Sequence number of the newest batch.")
+            yield Metric("frozen", swarm.frozen, "Whether all automation is stopped.")
+            yield Metric("bus_dropped_total", swarm.bus_dropped, "Lost on the bus.", "counter")
+            yield Metric(
+                "trace_dropped_total", swarm.trace_dropped, "Lost of the trace.", "counter"
+            )
+        yield Metric(
+            "incidents_open", len(list(self._council.open_incidents)), "Incidents that are open."
+        )
+
+    # --- AWS --------------------------------------------------------------------------------------
+
+    def _tell_aws(self, tasks: asyncio.TaskGroup) -> None:
+        """Start the configured ledger mirror and event publisher, and the metrics publisher if on AWS."""
+        settings = self._settings
+        told = settings is not None and (settings.mirror or settings.events)
+        if settings is None or not (told or "IC_ENVIRONMENT" in os.environ):
+            return
+        # boto3 takes half a second to import.
+        from engine.consensus.ledger.dynamodb import Mirror
+        from engine.consensus.ledger.event_publisher import Telling
+        from engine.core.aws.clients import client
+        from engine.core.aws.metrics_publisher import MetricsPublisher, home_in
+
+        rng = random.Random()
+        if (home := home_in(os.environ)) is not None:
+            publisher = MetricsPublisher(
+                home, client, self._has_quorum, self._clock, rng, self._known_by
+            )
+            tasks.create_task(publisher.run())
+        if settings.mirror is not None:
+            table = settings.mirror.table
+            mirror = Mirror(client("dynamodb"), table, self._store, self._clock, rng)
+            tasks.create_task(self._mirror(mirror))
+        if settings.events is not None:
+            stream, bus = settings.events.stream, settings.events.bus
+            cursor = self._paths.engine / "events.cursor"
+            telling = Telling(stream, bus, client, self._store, cursor, self._clock, rng)
+            tasks.create_task(telling.run())
+
+    def _has_trouble(self) -> bool:
+        """Check whether the swarm is notifying about user impact, or a maintenance window is active."""
+        shown = (self._shown.incident, *self._shown.beside.values())
+        hurts = any(it is not None and it.hurts_users and not it.closed_ms for it in shown)
+        return hurts or bool(self._council.planned)
+
+    def _has_quorum(self) -> bool | None:
+        return None if self._shown.swarm is None else self._shown.swarm.ready
+
+    def _known_by(self) -> Mapping[str, str]:
+        """Return the cluster ID and certificate for remote clients. Empty if remote access is closed."""
+        from engine.core.aws.metrics_publisher import CERTIFICATE, CLUSTER
+
+        if not outside_of(self._paths).url:
+            return {}
+        try:
+            file = self._listen.certificate or own_certificate(self._paths.secrets)[0]
+            certificate = first_in(read_pem(file))
+        except (OSError, Malformed) as error:
+            log.warning("certificate_not_told", why=str(error))
+            return {}
+        return {CLUSTER: self._council.genesis.cluster.hex(), CERTIFICATE: certificate}
+
+    async def _mirror(self, mirror: "Mirror") -> None:
+        try:
+            await mirror.run()
+        except Diverged as error:
+            # The swarm continues without its mirror, but a person must investigate.
+            log.error("mirror_diverged", why=str(error))
+            self._warnings.append(f"the ledger is no longer copied: {error}")
+
+    # --- Notifications ----------------------------------------------------------------------------
+
+    async def _tell_people(self) -> None:
+        """Send the current state to the notifier in a loop. The notifier decides whom to page."""
+        kept = read_beside(self._paths.sightings)
+        feelings = Feelings({key: it.felt for key, it in kept.items() if it.felt is not None})
+        while True:
+            if self._projection.story.awaits_times(self._clock.unix_ms()):
+                await asyncio.sleep(SHOW_EVERY_S)
+                continue
+            feelings.see(self._shown, [it.key for it in self._council.open_incidents])
+            situation = situation_of(
+                self._replay,
+                self._window,
+                self._projection.story.opened_ms,
+                self._projection.resources,
+                self._clock.unix_ms(),
+                self._projection.story,
+                feelings,
+            )
+            feelings.commits = self._commits.of(feelings.told.values())
+            self._sightings.keep_beside(feelings.beside)
+            swarm, folder = self._shown.swarm, self._folder
+            ready = swarm is not None and swarm.ready
+            ledger, ledger_remedy = self._follower.fault or ("", "")
+            await self._informer.tell(
+                replace(
+                    self._nodes.notified(self._incident_logs.in_situation(situation)),
+                    ready=ready,
+                    disk=folder.trouble,
+                    make_room=folder.remedy,
+                    ledger=ledger,
+                    ledger_remedy=ledger_remedy,
+                    entries_missing=not self._follower.is_complete,
+                    away=self._places.silent(),
+                )
+            )
+            await asyncio.sleep(LOOK_EVERY_S)

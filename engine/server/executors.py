@@ -1,0 +1,122 @@
+"""Selection of the actuator's executor: the demo shop, or AWS and this machine."""
+
+import asyncio
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import asynccontextmanager, closing
+from typing import TYPE_CHECKING, Protocol
+
+from engine.config.loader import settings_of
+from engine.core.clock import Clock
+from engine.core.interfaces import ActionKey, Executor, Report
+from engine.core.paths import RunPaths
+from engine.core.types import Action, Adjust, OutcomeKind, Repair
+from engine.remediation.actuator.fleet_executor import FleetExecutor
+from engine.remediation.actuator.status_socket import serve_status_socket
+from engine.remediation.resources.bindings import on_aws, on_this_machine
+from engine.server.log_socket import serve_log_socket
+from engine.server.log_sources import LogSources
+
+if TYPE_CHECKING:
+    from engine.remediation.actuator.parameter_executor import Turner
+
+__all__ = ["ByService", "open_hands"]
+
+
+class RunExecutor(Protocol):
+    """An ``Executor`` for restarts and release changes only, without runtime parameters."""
+
+    async def perform(self, key: ActionKey, action: Action) -> Report:
+        """Execute ``action``. See ``Executor``."""
+        ...
+
+    async def observe(self, key: ActionKey, action: Action) -> Report:
+        """Return the outcome of the action ``key``. See ``Executor``."""
+        ...
+
+
+class ByService:
+    """An ``Executor`` that routes each action to the executor of its service."""
+
+    def __init__(
+        self, executors: Mapping[str, RunExecutor], turner: "Turner | None" = None
+    ) -> None:
+        """Route by service name. A service that is not in ``executors`` is only monitored.
+
+        ``turner`` sets the runtime parameters of the services.
+        """
+        self._executors = executors
+        self._turner = turner
+
+    async def perform(self, key: ActionKey, action: Repair) -> Report:
+        """Execute ``action`` with the executor of its service."""
+        executor = self._executors.get(action.service)
+        if executor is None:
+            return _WATCHED_ONLY
+        if isinstance(action, Adjust) and self._turner is not None:
+            return await self._turner.perform(key, action)
+        return await executor.perform(key, action) if isinstance(action, Action) else _NO_HANDS
+
+    async def observe(self, key: ActionKey, action: Repair) -> Report:
+        """Return the outcome of the action ``key`` from the executor of its service."""
+        executor = self._executors.get(action.service)
+        if executor is None:
+            return _WATCHED_ONLY
+        if isinstance(action, Adjust) and self._turner is not None:
+            return await self._turner.observe(key, action)
+        return await executor.observe(key, action) if isinstance(action, Action) else _NO_HANDS
+
+
+_WATCHED_ONLY = Report(
+    OutcomeKind.NOT_DONE, None, "the service has no resource: it is watched only"
+)
+_NO_HANDS = Report(OutcomeKind.NOT_DONE, None, "there are no hands for this repair")
+
+
+@asynccontextmanager
+async def open_hands(paths: RunPaths, clock: Clock) -> AsyncGenerator[Executor]:
+    """Open the executor for the data directory ``paths``.
+
+    While it is open, the state of local services is served on the status socket.
+
+    Raises:
+        Malformed: The settings or the stored state of this machine cannot be read.
+    """
+    settings = settings_of(paths)
+    if settings is None:
+        yield FleetExecutor(paths.repair_socket, paths.repair_token)
+        return
+    executors: dict[str, RunExecutor] = {}
+    aws, local = on_aws(settings.resources), on_this_machine(settings.resources)
+    if aws:
+        # boto3 takes half a second to import, so import it only when AWS is used.
+        from engine.core.aws.clients import client
+        from engine.remediation.actuator.aws_executor import AwsExecutor
+
+        executors |= dict.fromkeys(aws, AwsExecutor(aws, client))
+    if not local:
+        yield ByService(executors)
+        return
+    from engine.remediation.actuator.connection_monitor import Unanswered
+    from engine.remediation.actuator.local_executor import LocalExecutor
+    from engine.remediation.actuator.parameter_executor import Turner
+    from engine.remediation.resources.executor_store import Memory
+    from engine.remediation.resources.package_upgrades import PackageUpgrades
+    from engine.remediation.resources.reader import Reader
+
+    with closing(Memory(paths.hands)) as memory:
+        reader = Reader(local, memory, clock, upgrades=PackageUpgrades())
+        executors |= dict.fromkeys(local, LocalExecutor(local, reader, memory, clock))
+        turner = Turner(local, reader, memory, clock)
+        waiting = Unanswered(lambda: reader.status)
+        logs = LogSources(settings, clock, speaks=reader.speaks)
+        async with (
+            serve_status_socket(paths.status_socket, lambda: waiting.status),
+            serve_log_socket(paths, logs.behind_rights),
+            asyncio.TaskGroup() as tasks,
+        ):
+            working = [tasks.create_task(it) for it in (reader.run(), turner.run(), waiting.run())]
+            try:
+                yield ByService(executors, turner)
+            finally:
+                for task in working:
+                    task.cancel()

@@ -1,0 +1,63 @@
+"""Connectivity check: finds out whether the external monitor itself has lost its network.
+
+The targets are the ``--also`` addresses and the configured notification services. A monitor that
+reaches none of them could not notify anybody anyway. Each target gets a request for its root path,
+without a token.
+"""
+
+import asyncio
+from urllib.parse import urlsplit
+
+import aiohttp
+
+from engine.notify.channels.pagerduty import EVENTS
+from engine.notify.settings import LOOPBACK, Tell
+from engine.server.external_monitor.target import Watched
+from engine.telemetry.adapters.health_probe import TCP, answer_of
+from engine.telemetry.samples import HealthAnswer
+
+__all__ = ["has_company", "others_of"]
+
+MOST = 3
+"""Maximum number of targets to check. One response is enough."""
+
+
+def others_of(watched: Watched) -> tuple[str, ...]:
+    """Return the addresses for the connectivity check, with the ``--also`` addresses first."""
+    tell, handover = watched.ways.tell or Tell(), watched.ways.handover
+    at = tell.addresses
+    by = {step.by for step in tell.steps}
+    services = [
+        at.slack if tell.slack else "",
+        (at.pagerduty or EVENTS[tell.region]) if "pagerduty" in by else "",
+        at.telegram if tell.telegram else "",
+        at.discord if tell.discord else "",
+        tell.webhook if isinstance(tell.webhook, str) else "",
+        handover.webhook,
+        f"{TCP}{tell.smtp.server}" if "mail" in by else "",
+    ]
+    site = urlsplit(watched.url).hostname
+    fronts = [_front(url) for url in services if url and _host(url) not in (*LOOPBACK, site)]
+    return tuple(dict.fromkeys((*watched.also, *fronts)))[:MOST]
+
+
+def _host(url: str) -> str | None:
+    return urlsplit(url).hostname
+
+
+def _front(url: str) -> str:
+    parts = urlsplit(url)
+    # Drop the path, which may be secret or trigger an action.
+    port = f":{parts.port}" if parts.port else ""
+    return url if url.startswith(TCP) else f"{parts.scheme}://{parts.hostname}{port}/"
+
+
+async def has_company(session: aiohttp.ClientSession, others: tuple[str, ...]) -> bool:
+    """Check whether any of ``others`` responds, with any status. The session sets the timeout."""
+    return any(await asyncio.gather(*(_answers(session, url) for url in others)))
+
+
+async def _answers(session: aiohttp.ClientSession, url: str) -> bool:
+    said = await answer_of(session, url)
+    is_open = url.startswith(TCP) and said.answer in (HealthAnswer.WELL, HealthAnswer.UNWELL)
+    return is_open or said.status > 0

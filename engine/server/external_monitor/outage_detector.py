@@ -1,0 +1,217 @@
+"""Decides from the external monitor's observations whether there is an outage. No I/O.
+
+The monitor may have lost its own network. A failed probe therefore counts only if something else
+(the swarm or a connectivity target) has responded since the probe was sent. Otherwise the state is
+unknown, and all timers restart.
+"""
+
+import msgspec
+
+from engine.core.types import Probed
+from engine.server.external_monitor.outage import Memory, Outage
+
+__all__ = ["Answer", "Judge"]
+
+HOLD_MS = 30_000
+"""Time that a state must last to be accepted. Deployments and restarts are shorter, and the swarm reports sooner."""
+ALONE_MS = 60_000
+"""Time that the swarm may be silent while the site is up, before that counts as an outage."""
+HEARD_MS = 15_000
+"""A peer that was in contact within this time counts as reachable."""
+STOOD_STILL_MS = 5_000
+"""A longer gap between two steps means that the monitor was suspended and observed nothing."""
+SAY_EVERY_MS = 3_600_000
+"""Interval for repeating an unchanged state. It is long because the log keeps every report forever."""
+
+
+class Answer(msgspec.Struct, frozen=True):
+    """The result of probing the site, with one retry after a failure. Times are monotonic."""
+
+    is_good: bool
+    began_ms: int
+    """When the first attempt was sent."""
+    asked_ms: int
+    """When the last attempt was sent."""
+    at_ms: int
+    """When the last attempt got a response or timed out."""
+    is_heard: bool = True
+    """Whether there was any response, including an error response."""
+    why: str = ""
+    """The reason for the failure."""
+
+
+class Judge:
+    """Tracks probe results and swarm contacts, and derives the state of the current outage."""
+
+    def __init__(self, subject: str, memory: Memory, now_ms: int, *, knows_site: bool) -> None:
+        """Resume from ``memory``.
+
+        ``knows_site`` means that the site has responded correctly at least once. Only then can it
+        count as down.
+        """
+        self.memory = memory
+        self.knows_site = knows_site
+        self._subject = subject
+        self._blind_ms = self._looked_ms = now_ms
+        """The state before ``_blind_ms`` is unknown. ``_looked_ms`` is the time of the last step."""
+        self._answer: Answer | None = None
+        self._answers_since_ms, self._alike = now_ms, 0
+        """Start time and length of the current run of equal (good or bad) probe results."""
+        self._is_up: bool | None = None
+        """Whether the site counts as up. None until that is known."""
+        self._company_ms: int | None = None
+        """When any remote host last responded."""
+        self._heard_since_ms: int | None = None
+        """Since when the swarm has been in contact without interruption."""
+        self._telling_ms: int | None = None
+        """When the swarm was last known to be sending notifications itself."""
+        self._is_unsure = False
+        """True if it is unknown whether the swarm is sending notifications."""
+        self._said_ms: int | None = None
+
+    # --- Observations -----------------------------------------------------------------------------
+
+    def answered(self, answer: Answer) -> None:
+        """Record a probe result."""
+        if self._answer is not None and not (
+            self._sees or _is_recent(answer.at_ms, self._company_ms)
+        ):
+            self._know_nothing(answer.at_ms)
+        if self._answer is None or self._answer.is_good is not answer.is_good:
+            self._answers_since_ms = answer.at_ms if answer.is_good else answer.began_ms
+            self._alike = 0
+        self._alike += 1
+        self._answer = answer
+        self.knows_site = self.knows_site or answer.is_good
+        if answer.is_heard:
+            self._meet(answer.at_ms)
+
+    def is_in_doubt(self, now_ms: int, heard_ms: int | None) -> bool:
+        """Check whether a connectivity check is needed. At most one is needed per probe result."""
+        answer, outage = self._answer, self.memory.outage
+        if answer is None or self._sees or answer.at_ms < self._blind_ms:
+            return False
+        if _is_recent(now_ms, heard_ms):
+            return False  # The swarm's next message will prove connectivity just as well.
+        is_all_told = outage is not None and outage.swarm and (outage.site or not self.knows_site)
+        return not is_all_told
+
+    def asked_others(self, now_ms: int, *, has_answer: bool) -> None:
+        """Record the result of a connectivity check."""
+        if has_answer:
+            self._meet(now_ms)
+        else:
+            self._know_nothing(now_ms)
+
+    def _meet(self, at_ms: int) -> None:
+        self._company_ms = at_ms if self._company_ms is None else max(self._company_ms, at_ms)
+
+    def _know_nothing(self, until_ms: int) -> None:
+        self._blind_ms, self._alike = until_ms, 0
+
+    @property
+    def _sees(self) -> bool:
+        """Whether the newest probe result reflects the site's state rather than this machine's network."""
+        answer, company_ms = self._answer, self._company_ms
+        if answer is None or company_ms is None:
+            return False
+        return company_ms >= answer.asked_ms and answer.at_ms >= self._blind_ms
+
+    # --- Decisions --------------------------------------------------------------------------------
+
+    def step(
+        self, now_ms: int, unix_ms: int, heard_ms: int | None, *, is_telling: bool | None
+    ) -> Probed | None:
+        """Update the outage state, and return a report for the log if one is due.
+
+        It is called several times a minute.
+
+        Args:
+            now_ms: Monotonic time.
+            unix_ms: Wall-clock time.
+            heard_ms: Monotonic time of the last contact with the swarm.
+            is_telling: Whether the swarm was sending notifications at that time, or None if unknown.
+        """
+        if now_ms - self._looked_ms > STOOD_STILL_MS:
+            self._know_nothing(now_ms)
+        self._looked_ms = now_ms
+        self._hear_swarm(now_ms, heard_ms, is_telling=is_telling)
+        steady = self._steady(now_ms)
+        if steady is not None and steady is not self._is_up:
+            self._is_up, self._said_ms = steady, None
+        self._judge(now_ms, unix_ms - now_ms, heard_ms, is_down=steady is False)
+        return self._word(now_ms, unix_ms)
+
+    def _hear_swarm(self, now_ms: int, heard_ms: int | None, *, is_telling: bool | None) -> None:
+        if heard_ms is None or now_ms - heard_ms >= HOLD_MS:
+            self._heard_since_ms = None
+            return
+        self._meet(heard_ms)
+        if self._heard_since_ms is None:
+            self._heard_since_ms = heard_ms
+        self._is_unsure = is_telling is None
+        if is_telling:
+            self._telling_ms = now_ms
+
+    def _steady(self, now_ms: int) -> bool | None:
+        """Return True or False if the site has been up or down for long enough, otherwise None."""
+        answer = self._answer
+        if answer is None or not self._sees or not self.knows_site:
+            return None
+        since_ms = max(self._answers_since_ms, self._blind_ms)
+        # Require two results, since a single one may be out of date.
+        is_steady = now_ms - since_ms >= HOLD_MS and self._alike > 1
+        return answer.is_good if is_steady else None
+
+    def _judge(self, now_ms: int, to_unix_ms: int, heard_ms: int | None, *, is_down: bool) -> None:
+        """Start, update or end the outage."""
+        silent_since_ms = max(heard_ms or 0, self._blind_ms)
+        # The swarm counts as silent only up to the last time that connectivity was confirmed.
+        silent_ms = (self._company_ms or 0) - silent_since_ms
+        is_gone = self._sees and silent_ms >= (HOLD_MS if is_down else ALONE_MS)
+        is_heard, told_ms = _is_recent(now_ms, heard_ms), self._telling_ms
+        is_told = is_heard and told_ms is not None and now_ms - told_ms < HOLD_MS
+        is_missed = is_down and (is_gone or (is_heard and not is_told))
+        last = self.memory.outage
+        if last is not None and not last.is_over:
+            now = last
+        elif is_missed or is_gone:
+            began_ms = [self._answers_since_ms] if is_missed else []
+            began_ms += [silent_since_ms] if is_gone else []
+            number = last.number + 1 if last is not None else 1
+            now = Outage(number, to_unix_ms + min(began_ms))
+        else:
+            return
+        has_swarm = self._heard_since_ms is not None and now_ms - self._heard_since_ms >= HOLD_MS
+        now = now.with_state(
+            site=is_missed or (now.site and not self._is_up),
+            swarm=is_gone or (now.swarm and not has_swarm),
+            # While the swarm is silent, keep the previous value.
+            is_told=self._known(is_told) if is_heard else now.is_told and not is_gone,
+            why=self._answer.why if self._answer is not None else "",
+        )
+        if now.is_over:
+            well_ms = [self._answers_since_ms] if now.had_site else []
+            well_ms += [self._heard_since_ms or now_ms] if now.had_swarm else []
+            ended_ms = max(now.since_ms, to_unix_ms + max(well_ms))
+            now = msgspec.structs.replace(now, ended_ms=ended_ms)
+        self.memory.outage = now
+
+    def _known(self, is_told: bool) -> bool | None:
+        return None if self._is_unsure and not is_told else is_told
+
+    def _word(self, now_ms: int, unix_ms: int) -> Probed | None:
+        """Return a report of the site's state if it has changed or is due to be repeated."""
+        if self._is_up is None:
+            return None
+        if self._said_ms is not None and now_ms - self._said_ms < SAY_EVERY_MS:
+            return None
+        self._said_ms = now_ms
+        # Wall-clock time keeps the counter increasing even if the monitor's files are lost.
+        self.memory.counter = max(self.memory.counter + 1, unix_ms)
+        held_ms = now_ms - self._answers_since_ms
+        return Probed(self._subject, self.memory.counter, self._is_up, held_ms)
+
+
+def _is_recent(now_ms: int, heard_ms: int | None) -> bool:
+    return heard_ms is not None and now_ms - heard_ms < HEARD_MS

@@ -1,0 +1,56 @@
+"""The external monitor's configuration, and its interface to the swarm."""
+
+from pathlib import Path
+from typing import Protocol
+
+import msgspec
+
+from engine.core.types import Probed
+from engine.notify.settings import Orders
+
+__all__ = ["SwarmLink", "Watched"]
+
+
+class Watched(msgspec.Struct, frozen=True):
+    """The site to monitor, and where to send notifications about it."""
+
+    fleet: str
+    """The fleet's name, as it appears in other notifications."""
+    subject: str
+    """The name of the SLO in the fleet manifest."""
+    url: str
+    """The URL that customers use, or ``tcp://host:port``."""
+    folder: Path
+    """The monitor's private directory, for its state and its record of sent notifications."""
+    ways: Orders
+    """The notification settings, from ``engine.server.external_monitor.notifier.read_ways``."""
+    host: str = ""
+    """The host name that customers use, if ``url`` contains only an IP address."""
+    also: tuple[str, ...] = ()
+    """Extra targets for the connectivity check. They are contacted only when connectivity is in doubt."""
+
+
+class SwarmLink(Protocol):
+    """The external monitor's connection to the swarm. No method blocks."""
+
+    def heard_ms(self) -> int | None:
+        """Return the time of the last contact with the swarm, or None if there has been none.
+
+        The time is ``clock.monotonic_ns() // 1_000_000``. It is the older of two contacts: with a
+        quorum of agents, and with the engine, which is needed for notifications. For a healthy
+        swarm it must be at most ten seconds old, or the swarm is considered down.
+        """
+        ...
+
+    def is_telling(self) -> bool | None:
+        """Check whether the swarm, at the last contact, knew of user impact and so notifies by itself.
+
+        A maintenance window also counts. An incident without user impact does not, because it may
+        stay open for days and would hide a site outage. Return None if it is unknown; the monitor
+        then notifies too.
+        """
+        ...
+
+    def say(self, operation: Probed) -> None:
+        """Queue ``operation`` for submission to the log as soon as the swarm accepts it."""
+        ...

@@ -1,0 +1,101 @@
+"""Enrols the first operator of a deployment that was bootstrapped without ``--operator``.
+
+The engine of such a deployment created an operator key in its own directory, which no person can
+reach. It signs only one kind of command with that key: the appointment of an operator that
+``--operator`` now names, and only while no other operator exists. Anyone who can change the
+engine's arguments could also make it read that key, so this grants no new privilege.
+"""
+
+from collections.abc import Callable, Mapping
+
+import structlog
+
+from engine.consensus.clients import submission_in
+from engine.consensus.cluster.first_operator import FirstOperatorClaim
+from engine.consensus.state_machine import Council
+from engine.core.clock import Clock
+from engine.core.codec import Malformed, decode
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Signer, KeyFileError
+from engine.core.types import Appointed, AuthorId, CommandId, Duty, Submission
+from engine.remediation.actuator.socket_reply import Answer, refusal
+from engine.stream.commands import Operator
+
+__all__ = ["FirstOperator"]
+
+log = structlog.get_logger()
+
+
+class FirstOperator:
+    """Appoints a named operator with the engine's own key, while that key is the only operator."""
+
+    def __init__(
+        self,
+        paths: RunPaths,
+        council: Council,
+        named: Mapping[AuthorId, bytes],
+        clock: Clock,
+        relay: Callable[[Submission, bytes], str],
+    ) -> None:
+        """Set up with the public keys from ``--operator`` (``named``). ``relay`` submits a command to the agents."""
+        self._paths = paths
+        self._council = council
+        self._named = named
+        self._clock = clock
+        self._relay = relay
+
+    def key_of(self, name: str) -> bytes:
+        """Return the key with which ``name`` may connect in order to enrol; empty if there is none."""
+        key = self._named.get(AuthorId(name), b"")
+        return key if key and self._sole_operator() is not None else b""
+
+    def answer(self, raw: bytes) -> Answer:
+        """Submit the appointment that the ``FirstOperatorClaim`` in ``raw`` asks for, or refuse it."""
+        try:
+            why = self._appoint(decode(raw, FirstOperatorClaim))
+        except Malformed as error:
+            why = str(error)
+        return Answer(refusal(why) if why else "", refused=bool(why))
+
+    def _appoint(self, request: FirstOperatorClaim) -> str:
+        council, name = self._council, request.name
+        key, operator = self._named.get(name), self._sole_operator()
+        if key is None or operator is None:
+            return (
+                "this instance has operators; one of them invites you: main.py operator invite NAME"
+            )
+        if council.changes.operators.get(name) == key:
+            return ""  # It takes effect with the next epoch.
+        if name == operator.name:
+            return f"the engine's own key has the name {name}; give your key another name"
+        if council.law.fold < Appointed.SINCE:
+            return "a ledger of format 1 cannot add an operator; destroy the deployment and deploy it again"
+
+        def appointed(command: CommandId) -> Appointed:
+            return Appointed(command, name, key, request.claim, Duty.GOVERN)
+
+        command = operator.order(appointed, self._clock.unix_ms())
+        objection = council.changes.objection(
+            council.sequence_number + 1,
+            operator.name,
+            operator.epoch,
+            appointed(CommandId(command.id)),
+        )
+        if objection:
+            return objection
+        log.warning("first_operator_appointed", name=name)
+        return self._relay(submission_in(command.payload), command.payload)
+
+    def _sole_operator(self) -> Operator | None:
+        """Return the operator whose key the engine holds, if there is no other."""
+        constitution = self._council.genesis
+        if len(constitution.operators) != 1:
+            return None
+        try:
+            signer = Ed25519Signer.load(self._paths.operator_key)
+        except KeyFileError:
+            return None
+        ((name, key),) = constitution.operators.items()
+        if key != signer.public_key:
+            return None
+        return Operator(name, signer, constitution.cluster, constitution.epoch)

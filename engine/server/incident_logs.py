@@ -1,0 +1,231 @@
+"""Adds real log lines to the incidents in notifications and in the console.
+
+The ledger and the views contain only templates. The engine passes its notifications and its console
+state through ``IncidentLogs`` as the last step, so that nothing else receives an example.
+"""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.consensus.state_machine import Council
+from engine.consensus.state_machine.state import Incident
+from engine.core.clock import Clock
+from engine.core.types import SignalKind
+from engine.notify.engine_status import (
+    LOG_LINE,
+    OLD_LOG_LINE,
+    TRACE,
+    Alarm,
+    Fact,
+    Situation,
+    Trouble,
+)
+from engine.stream.state import IncidentRow, ScreenState
+from engine.telemetry.log_example_store import (
+    FILE_NAME,
+    MAX_PER_INCIDENT,
+    LogExampleStore,
+    read_examples,
+)
+from engine.telemetry.log_examples import LogExample, RecentExamples, shortened_trace
+
+MAX_AGE_MS = 600_000
+"""Maximum age of an example. An older line belongs to another incident, even with the same template."""
+RETRY_MS = 30_000
+"""Delay before retrying after the examples could not be written, for example on a full disk."""
+NOTIFIED_TRACE_LINES = 7
+CURRENT_MS = 30_000
+"""A line that has not been logged for this long gives way to an error that is still being logged."""
+LEAD_MS = 120_000
+"""An error that began longer before the incident opened is routine, unless the log is evidence."""
+
+
+class IncidentLogs:
+    """Selects and stores one example for each template that an incident's diagnosis cites.
+
+    If no cited line is being logged, it adds the current error of the suspect or of a log that is evidence.
+    """
+
+    def __init__(self, ledger: Path, council: Council, clock: Clock) -> None:
+        """Store the examples next to the file ``ledger``."""
+        self._path = ledger.with_name(FILE_NAME)
+        self._store = LogExampleStore(self._path)
+        self._council = council
+        self._clock = clock
+        self._recent = RecentExamples()
+        self._selected: dict[str, dict[tuple[str, str], LogExample]] = {}
+        """The selected examples, by incident and then by service and template."""
+        self._unsaved: dict[tuple[str, str, str], LogExample] = {}
+        self._retry_ms = 0
+        self._opened_ms: dict[str, int] = {}
+        """When this engine first saw each incident."""
+
+    def add(self, service: str, level: str, template: str, text: str, stack: str) -> None:
+        """Record a line that the engine has just read."""
+        self._recent.add(service, level, template, text, stack, self._clock.unix_ms())
+
+    def close(self) -> None:
+        """Close the file."""
+        self._store.close()
+
+    def in_situation(self, situation: Situation) -> Situation:
+        """Select examples for the open incidents, and return ``situation`` with them."""
+        self._select()
+        return replace(
+            situation,
+            troubles=tuple(map(self._in_trouble, situation.troubles)),
+            alarms=tuple(map(self._in_alarm, situation.alarms)),
+        )
+
+    def in_state(self, state: ScreenState) -> ScreenState:
+        """Return ``state`` with the examples in its incident rows."""
+        if not any(self._selected.values()):
+            return state
+        incident = self._in_row(state.incident) if state.incident is not None else None
+        beside = {key: self._in_row(row) for key, row in state.beside.items()}
+        notices = state.notices
+        for key in (*beside, *([incident.key] if incident is not None else [])):
+            for _, template in self._selected.get(key, ()):
+                # The MCP server passes notices to an LLM, so they must not contain the example.
+                notices = tuple(it.removesuffix(f" (“{template}”)") for it in notices)
+        return replace(state, incident=incident, beside=beside, notices=notices)
+
+    def _select(self) -> None:
+        known = self._council.incidents.values()
+        keys = {it.key for it in known}
+        self._selected = {key: it for key, it in self._selected.items() if key in keys}
+        self._unsaved = {key: it for key, it in self._unsaved.items() if key[0] in keys}
+        self._opened_ms = {key: it for key, it in self._opened_ms.items() if key in keys}
+        now_ms = self._clock.unix_ms()
+        for incident in self._council.open_incidents:
+            self._opened_ms.setdefault(incident.key, now_ms)
+            if incident.key not in self._selected:
+                stored = read_examples(self._path, incident.key)
+                self._selected[incident.key] = {(it.service, it.template): it for it in stored}
+            selected = self._selected[incident.key]
+            for cited in _cited(incident):
+                # The first example stays. A newer one would edit every chat message again.
+                is_recent = now_ms - self._recent.last_logged_ms(*cited) < MAX_AGE_MS
+                if cited not in selected and is_recent and len(selected) < MAX_PER_INCIDENT:
+                    example = self._recent.example(*cited)
+                    if example is not None:
+                        selected[cited] = self._unsaved[incident.key, *cited] = example
+            self._select_uncited(incident, now_ms)
+        for key, example in tuple(self._unsaved.items()):
+            if 0 < self._retry_ms - now_ms <= RETRY_MS:
+                break
+            if self._store.save(key[0], example):
+                del self._unsaved[key]
+            else:
+                self._retry_ms = now_ms + RETRY_MS
+
+    def _select_uncited(self, incident: Incident, now_ms: int) -> None:
+        """Select the current error of a relevant service, unless the quoted line is still logged."""
+        selected, quoted = self._selected[incident.key], self._quoted(incident.key)
+        if (quoted is not None and self._is_current(quoted)) or len(selected) >= MAX_PER_INCIDENT:
+            return
+        new_since_ms = self._opened_ms[incident.key] - LEAD_MS
+        for service, is_evidence in _relevant_logs(incident).items():
+            template = self._recent.newest_error(
+                service, now_ms - CURRENT_MS, new_since_ms, only_new=not is_evidence
+            )
+            example = self._recent.example(service, template)
+            if example is not None:
+                if (service, template) not in selected:
+                    example = replace(example, is_cited=False)
+                    selected[service, template] = example
+                    self._unsaved[incident.key, service, template] = example
+                return
+
+    def _is_current(self, example: LogExample) -> bool:
+        logged_ms = self._recent.last_logged_ms(example.service, example.template)
+        return self._clock.unix_ms() - logged_ms <= CURRENT_MS
+
+    def _incident(self, key: str) -> Incident | None:
+        return next((it for it in self._council.incidents.values() if it.key == key), None)
+
+    def _quoted(self, key: str, template: str = "") -> LogExample | None:
+        """Return the example to show: the cited one, unless only another error is still logged."""
+        incident, cited = self._incident(key), self._example(key, template)
+        selected = self._selected.get(key, {}).values()
+        found = [cited] if cited is not None else []
+        for service in _relevant_logs(incident) if incident is not None else ():
+            found += [it for it in reversed(selected) if it.service == service]
+        return next(filter(self._is_current, found), found[0] if found else None)
+
+    def _source(self, key: str, example: LogExample) -> str:
+        """Return the words that name the log of ``example``; empty if it is the suspect's."""
+        incident = self._incident(key)
+        is_suspect = incident is not None and example.service == _suspect(incident)
+        return "" if is_suspect else f" (log of {example.service})"
+
+    def _example(self, key: str, template: str = "") -> LogExample | None:
+        """Return the example of ``template``, or of the first cited line, in incident ``key``."""
+        incident = self._incident(key)
+        selected = self._selected.get(key, {})
+        if incident is None or not selected:
+            return None
+        cited = _cited(incident, suspects=None if template else 1)
+        found = (selected[it] for it in cited if it in selected and template in ("", it[1]))
+        return next(found, None)
+
+    def _in_trouble(self, trouble: Trouble) -> Trouble:
+        example = self._quoted(trouble.key, trouble.template)
+        if example is None:
+            return trouble
+        is_current = self._is_current(example) and not trouble.well_since_ms
+        label = LOG_LINE if is_current else OLD_LOG_LINE
+        facts = list(trouble.facts)
+        at = next(
+            (n for n, it in enumerate(facts) if it.is_log_text or it.label == "The swarm"),
+            len(facts),
+        )
+        if at < len(facts) and facts[at].is_log_text:
+            replaced = facts.pop(at)
+            label = replaced.label if example.template == trouble.template else label
+        facts.insert(at, Fact(label, f"“{example.line}”{self._source(trouble.key, example)}"))
+        if example.trace:
+            # Last, because a channel cuts a long message off at its end.
+            trace = shortened_trace(example.trace, NOTIFIED_TRACE_LINES)
+            facts.append(Fact(TRACE, "\n".join(trace)))
+        return replace(trouble, facts=tuple(facts))
+
+    def _in_alarm(self, alarm: Alarm) -> Alarm:
+        example = self._example(alarm.incident, alarm.line) if alarm.line else None
+        return alarm if example is None else replace(alarm, line=example.line)
+
+    def _in_row(self, row: IncidentRow) -> IncidentRow:
+        example = self._quoted(row.key)
+        if example is None:
+            return row
+        line = example.line + self._source(row.key, example)
+        return replace(row, log_line=line, log_trace=example.trace, log_ms=example.at_ms)
+
+
+def _suspect(incident: Incident) -> str:
+    """Return the service that the diagnosis suspects most; empty without one."""
+    diagnosis = incident.told_diagnosis
+    return diagnosis.hypotheses[0].service if diagnosis is not None and diagnosis.hypotheses else ""
+
+
+def _relevant_logs(incident: Incident) -> dict[str, bool]:
+    """Return the services whose errors may be quoted, the suspect first, and whether each log is evidence."""
+    diagnosis = incident.told_diagnosis
+    hypotheses = diagnosis.hypotheses[:1] if diagnosis is not None else ()
+    signals = [it.signal for hypothesis in hypotheses for it in hypothesis.evidence]
+    for anomalies in (incident.anomalies, *incident.witnesses.values()):
+        signals += [it.signal for it in anomalies]
+    found: dict[str, bool] = {it.service: False for it in hypotheses}
+    found.update((it.service, True) for it in signals if it.kind is SignalKind.LOGS)
+    return found
+
+
+def _cited(incident: Incident, suspects: int | None = None) -> Iterator[tuple[str, str]]:
+    """Yield the service and template of each log line that supports the likeliest ``suspects``."""
+    diagnosis = incident.told_diagnosis
+    for hypothesis in diagnosis.hypotheses[:suspects] if diagnosis is not None else ():
+        for evidence in hypothesis.evidence:
+            if evidence.template and evidence.signal.kind is not SignalKind.EVENTS:
+                yield evidence.signal.service, evidence.template

@@ -1,0 +1,371 @@
+"""Runs all telemetry sources that the settings define, for one process that monitors a real fleet.
+
+Each agent has its own sources: it polls on its own schedule and listens on its own port. Most
+senders support only one address, so the engine copies what arrives there to all agents, which mark
+it as relayed. All records pass through a bounded queue and become observations for the sliding
+window and, optionally, the telemetry buffer.
+"""
+
+import asyncio
+import errno
+import random
+from collections.abc import Callable, Collection, Sequence
+from contextlib import AbstractAsyncContextManager, AsyncExitStack
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import structlog
+
+from engine.config.loader import Settings
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.clock import Clock
+from engine.core.net.access import Listen
+from engine.core.net.host_names import host_in
+from engine.core.paths import RunPaths
+from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+from engine.remediation.resources.bindings import on_aws, on_this_machine
+from engine.server.log_sources import LogSources
+from engine.telemetry.adapters.health_checks import HealthQuestions
+from engine.telemetry.adapters.health_probe import InTurn, Question
+from engine.telemetry.adapters.intake import Intake
+from engine.telemetry.adapters.local_status import LocalStatus
+from engine.telemetry.adapters.prometheus_api import PrometheusQueries
+from engine.telemetry.adapters.synthetic_probe import PromiseKept, entry_of
+from engine.telemetry.environments import EnvironmentFilter
+from engine.telemetry.followed_logs import FollowedLogs
+from engine.telemetry.healthy_once import AnsweredBefore
+from engine.telemetry.ingest import MAX_STRANGERS as MAX_STRANGERS
+from engine.telemetry.ingest import Ingest, Sinks
+from engine.telemetry.logs import LineSink
+from engine.telemetry.probe_schedule import Place
+from engine.telemetry.process_metrics import ProcessNumbers
+from engine.telemetry.provenance import SentDirectly
+from engine.telemetry.records import Batch, LogRecord, Point, Record, Span
+from engine.telemetry.samples import Observation, StatusSeen
+from engine.telemetry.sender_token import agent_token, sender_token
+from engine.telemetry.shedding import Budget
+from engine.telemetry.source_register import SourceRegister
+
+if TYPE_CHECKING:
+    from engine.telemetry.adapters.raw_request import SentRequest
+    from engine.telemetry.relay import Relay
+
+DRAIN_EVERY_S = 0.25
+MOST_AT_ONCE = 2_500
+"""Maximum records that are taken from one queue before other tasks run: about 0.1 s of work."""
+MOST_RECORDS_A_SECOND = 8_000
+"""Sustained rate at which the engine reads and relays records. It and five agents decode each one."""
+BURST_S = 5
+NO_SUCH_METRIC = "no gauge of this name has come; see metric in [[limit]]"
+DOOR_AGAIN_S = 5.0
+"""Delay before retrying a port that another process is using."""
+
+log = structlog.get_logger()
+
+
+class Sources:
+    """All telemetry listeners and pollers of one process."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        paths: RunPaths,
+        place: int,
+        process: str,
+        see: Callable[[Observation], None],
+        clock: Clock,
+        keep: Callable[[Sequence[Point | LogRecord | Span], int], None] | None = None,
+        manifest: Manifest | None = None,
+        remember: Callable[[Point | Span], None] | None = None,
+        relays_to: int = 0,
+        register: SourceRegister | None = None,
+        in_question: Callable[[], Collection[str]] = frozenset,
+        agents: int = 0,
+        answered: Path | None = None,
+        on_line: LineSink | None = None,
+    ) -> None:
+        """Set up the sources of the process named ``process``. Its index ``place`` sets its port and phase.
+
+        The engine relays incoming telemetry to ``relays_to`` agents. ``register`` records the
+        status of each source. Services that ``in_question`` returns get more frequent health
+        checks. The checks rotate among ``agents`` agents, by default the number in the settings.
+        The file ``answered`` records which URLs were ever healthy.
+
+        With a ``manifest``, any spelling of a service's name is recognized, and calls between
+        services are counted. ``remember`` receives the services' spans and metrics.
+        """
+        self.intake = Intake()
+        """The queue of records that this process fetched itself."""
+        self.register = register or SourceRegister()
+        self._sent, self._relayed = Intake(), Intake()
+        """The queues of records sent to this process's own port and relayed from the shared port."""
+        self._sent_with_shared_token = Intake()
+        """Records sent to this agent's own port with the token that every application has."""
+        self._numbers = ProcessNumbers()
+        self._told_levels = {(bound.service, str(bound.kind)) for bound in settings.limit}
+        """The levels for which the settings name a metric, which takes precedence over process statistics."""
+        self._drained = asyncio.Event()
+        self._relay: Relay | None = None
+        self._budget = Budget(MOST_RECORDS_A_SECOND, BURST_S * MOST_RECORDS_A_SECOND)
+        self._lost: dict[str, int] = {}
+        """The dropped-record counts at the previous check, by stage."""
+        self._direct, self._direct_with_shared_token = SentDirectly(), SentDirectly()
+        self._relays_to = relays_to
+        self._settings = settings
+        self._paths = paths
+        self._place = place
+        self._process = process
+        self._see = see
+        self._clock = clock
+        self._in_question = in_question
+        self._agents = agents or settings.agents
+        self._answered = AnsweredBefore(answered)
+        self._rng = random.Random(place)
+        self._hearing = Ingest(
+            {(bound.service, bound.metric): bound for bound in settings.limit},
+            manifest,
+            Sinks(see, keep, remember, on_line),
+        )
+        names = self._hearing.names if manifest is not None else None
+        if names is not None:
+            names.environments = EnvironmentFilter(settings.environment)
+            for service, url in settings.health.items():
+                names.note_host(settings.host.get(service) or host_in(url), service)
+            if settings.promise is not None:
+                names.note_host(settings.promise.host or host_in(settings.promise.url))
+            for service, binding in settings.resources.items():
+                if isinstance(binding, Kubernetes):
+                    names.set_namespace(service, binding.namespace)
+        self._fleet_names = names
+        self._limits = {
+            ((names and names.match(it.service)) or it.service, it.metric): self.register.add(
+                f"limit on {it.metric} of {it.service}", hint=NO_SUCH_METRIC
+            )
+            for it in settings.limit
+        }
+        promised = settings.promise.url if settings.promise is not None else ""
+        self._entry = entry_of(manifest, promised, settings.health) if manifest is not None else ""
+        self._latency_ms = manifest.objective.latency_ms if manifest is not None else 0
+        is_beside = paths.apart is None and bool(on_this_machine(settings.resources))
+        sources = LogSources(settings, clock, paths.log_socket if is_beside else None)
+        self._log_commands = sources.commands
+        self._logs = FollowedLogs(sources.logs, self.register)
+
+    async def run(self) -> None:
+        """Listen and poll until cancelled.
+
+        Raises:
+            Malformed: An ingest endpoint would expose its token to the network, or a token file is invalid.
+            OSError: A port cannot be bound.
+        """
+        settings = self._settings
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._drain())
+            for command in self._log_commands:
+                tasks.create_task(command.run())
+            for server in settings.prometheus:
+                queries = PrometheusQueries(
+                    *(server, self.intake, self._clock, self._fleet_names, self.register)
+                )
+                tasks.create_task(queries.run())
+            if settings.doors is not None:
+                tasks.create_task(self._listen())
+            if settings.cloudwatch is not None or on_aws(settings.resources):
+                self._watch_aws(tasks)
+            phase_ms = 1_000 * self._place // (settings.agents + 1)
+            self._ask_in_turn(tasks, 2 * phase_ms)
+            if on_this_machine(settings.resources):
+                socket = self._paths.status_socket
+                status = LocalStatus(
+                    *(socket, self._see_status, self._clock, phase_ms, self.register)
+                )
+                tasks.create_task(status.run())
+
+    def _ask_in_turn(self, tasks: asyncio.TaskGroup, phase_ms: int) -> None:
+        """Start the synthetic probe and the health checks."""
+        settings, questions = self._settings, list[Question]()
+        page = ""
+        if settings.promise is not None and self._entry:
+            first = settings.prometheus[0] if settings.prometheus else None
+            promise = PromiseKept(
+                settings.promise.asked(first),
+                (settings.promise.service or self._entry, self._latency_ms),
+                *(self._see, self._clock, phase_ms, self.register, self._answered),
+            )
+            page = settings.promise.url
+            questions += promise.questions()
+            if not page:
+                tasks.create_task(promise.run())
+        # The probe's URL measures user impact and does not identify a faulty service.
+        urls = {service: url for service, url in settings.health.items() if url != page}
+        health = HealthQuestions(
+            *(urls, self._see, self._clock, phase_ms, self.register, settings.host, self._answered)
+        )
+        questions += health.questions()
+        if questions:
+            place = Place(self._place, self._agents)
+            in_turn = InTurn(questions, place, self._clock, self._in_question)
+            tasks.create_task(in_turn.run())
+
+    async def _listen(self) -> None:
+        """Open the ingest endpoints: the shared one in the engine, and this process's own.
+
+        If the processes run on separate machines, there is no relay and each has only its own port.
+        """
+        # Import lazily: OpenTelemetry's message types take a tenth of a small process's memory.
+        from engine.telemetry.adapters.listener import open_doors
+        from engine.telemetry.relay import Relay, relayed
+
+        doors = self._settings.doors
+        assert doors is not None
+        token = sender_token(self._paths, doors.token_file, doors.token_variable)
+        names = self._fleet_names
+        shared = self._paths.apart is None
+        async with AsyncExitStack() as doors_open, asyncio.TaskGroup() as tasks:
+            if shared and self._relays_to:
+                relay = Relay([self._paths.relay_socket(it) for it in range(self._relays_to)])
+                tasks.create_task(relay.run())
+                self._relay = relay
+                everybodys = partial(
+                    open_doors,
+                    *(self._relayed, token, self._address(0), self._clock, names, self.register),
+                    copy=relay.copy,
+                    budget=self._budget,
+                )
+                tasks.create_task(_keep_open(everybodys, self._address(0).port))
+            elif shared:
+                socket = self._paths.relay_socket(self._place)
+                await doors_open.enter_async_context(relayed(socket, self._take_copy))
+            if self._place or not shared:
+                own = self._address(self._place)
+                # On a host of its own, a generated token is known to this process alone.
+                is_shared = shared or doors.token_file or doors.token_variable
+                door = partial(
+                    open_doors,
+                    self._sent_with_shared_token if is_shared else self._sent,
+                    *(token, own, self._clock, names, self.register),
+                    trusted=(agent_token(self._paths, self._process), self._sent),
+                )
+                tasks.create_task(_keep_open(door, own.port))
+            await asyncio.Event().wait()
+
+    def _address(self, place: int) -> Listen:
+        doors = self._settings.doors
+        assert doors is not None
+        return Listen(
+            doors.host,
+            doors.port + place if doors.port else 0,
+            Path(doors.certificate) if doors.certificate else None,
+            Path(doors.key) if doors.key else None,
+            doors.names,
+        )
+
+    async def _take_copy(self, sent: "SentRequest") -> None:
+        """Accept a request from the relay. While the queue is full, the relay buffers or drops further ones."""
+        from engine.telemetry.adapters.raw_request import TurnedAway, read
+
+        try:
+            batch = await asyncio.to_thread(read, sent, self._fleet_names)
+        except TurnedAway as error:
+            log.warning("copy_unreadable", path=sent.path, why=error.why)
+            return
+        while not self._relayed.offer(batch, urgent=sent.is_alert):
+            self._drained.clear()
+            await self._drained.wait()
+
+    def _watch_aws(self, tasks: asyncio.TaskGroup) -> None:
+        # Import lazily: boto3 takes half a second to import.
+        from engine.core.aws.clients import client
+        from engine.telemetry.adapters.aws_status import ANSWERS_WITHIN_S, AwsStatus
+        from engine.telemetry.adapters.cloudwatch_source import CloudWatch
+
+        settings, rng = self._settings, self._rng
+        if settings.cloudwatch is not None:
+            watch = CloudWatch(
+                *(settings.cloudwatch, client, self.intake, self._clock, rng, self._process),
+                self.register,
+            )
+            tasks.create_task(watch.run())
+        bindings = on_aws(settings.resources)
+        if bindings:
+            quick = partial(client, read_timeout_s=ANSWERS_WITHIN_S)
+            status = AwsStatus(bindings, quick, self._see, self._clock, rng, self.register)
+            tasks.create_task(status.run())
+
+    def _see_status(self, seen: Observation) -> None:
+        """Pass on the status of the local services, and collect the statistics of their processes."""
+        self._see(seen)
+        if not isinstance(seen, StatusSeen) or self._paths.apart is not None:
+            return
+        processes = {str(it.name): it.process for it in seen.status.services if it.process > 1}
+        points, levels = self._numbers.look(processes, seen.at_ms)
+        if points:
+            self.intake.offer(Batch(tuple(points)))
+        for level in levels:
+            if (level.service, str(level.kind)) not in self._told_levels:
+                self._see(level)
+
+    # --- from records to observations -------------------------------------------------------------
+
+    async def _drain(self) -> None:
+        while True:
+            self._read_logs()
+            now_ms, sent = self._clock.unix_ms(), self._sent.take(MOST_AT_ONCE)
+            self._direct.note(sent, now_ms)
+            # Any holder of the shared token can send the same forgery to every agent's port.
+            shared = self._sent_with_shared_token.take(MOST_AT_ONCE)
+            self._direct_with_shared_token.note(shared, now_ms)
+            relayed = self._relayed.take(MOST_AT_ONCE)
+            copied = self._direct_with_shared_token.without(relayed, now_ms)
+            copied = self._direct.without((*shared, *copied), now_ms)
+            self._drained.set()
+            self.hear([*self.intake.take(MOST_AT_ONCE), *sent], now_ms, copied)
+            self._tell_losses(now_ms)
+            slept_ns = self._clock.monotonic_ns()
+            await asyncio.sleep(DRAIN_EVERY_S)
+            late_s = (self._clock.monotonic_ns() - slept_ns) / 1e9 - DRAIN_EVERY_S
+            self._budget.adapt(late_s)
+
+    def _tell_losses(self, now_ms: int) -> None:
+        """Record in the source register the drops after ingestion, and which limits have received data."""
+        for limit in self._limits.keys() & self._hearing.limits_met:
+            self._limits.pop(limit).spoke(now_ms)
+        copies = self._relay.dropped if self._relay is not None else {}
+        lost = {f"door {path}": (count, "an agent is too slow") for path, count in copies.items()}
+        lost |= self._hearing.lost
+        for name, (count, why) in lost.items():
+            more, self._lost[name] = count - self._lost.get(name, 0), count
+            if more > 0:
+                self.register.add(name).drop(now_ms, more, why)
+
+    def _read_logs(self) -> None:
+        now_ms = self._clock.unix_ms()
+        for batch in self._logs.poll(now_ms):
+            if not self.intake.offer(batch):
+                self.register.add("logs").drop(now_ms, len(batch.records), "too much was waiting")
+
+    def hear(self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()) -> None:
+        """Process the direct ``records`` and the ``relayed`` ones, and pass the results to the sinks."""
+        self._hearing.hear(records, now_ms, relayed)
+
+    def observations(self, records: Sequence[Record], now_ms: int) -> list[Observation]:
+        """Convert ``records`` to observations: alerts, log templates and resource usage as fractions."""
+        return self._hearing.observations(records, now_ms)
+
+
+async def _keep_open(door: Callable[[], AbstractAsyncContextManager[object]], port: int) -> None:
+    """Keep an ingest endpoint open. While its port is in use, retry without affecting other sources."""
+    is_told = False
+    while True:
+        try:
+            async with door():
+                await asyncio.Event().wait()
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+        if not is_told:
+            is_told = True
+            mend = "end what listens there, or change port in [doors]"
+            log.warning("door_is_taken", port=port, mend=mend)
+        await asyncio.sleep(DOOR_AGAIN_S)

@@ -1,0 +1,60 @@
+"""The actuator's socket for streaming logs that need privileged access.
+
+Docker's socket and cluster credentials grant control as well as read access, so agents do not hold
+them. A client sends the name of a configured log and a start time in Unix seconds. It then receives
+the output of the log command until either side ends. All clients of a log share one command. Any
+other client input is ignored.
+"""
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import (
+    AbstractAsyncContextManager,
+    nullcontext,
+)
+
+import structlog
+
+from engine.core.paths import RunPaths
+from engine.core.process.socket_file import serve_socket, while_he_stays
+from engine.server.shared_log import SharedLog
+from engine.telemetry.actuator_logs import read_wish
+from engine.telemetry.log_commands import Argv
+
+__all__ = ["serve_log_socket"]
+
+PATIENCE_S = 5.0
+MAX_CALLERS = 2_048
+"""Concurrent connections: the engine and five agents for each of 300 services."""
+
+log = structlog.get_logger()
+
+
+def serve_log_socket(
+    paths: RunPaths, logs: Mapping[str, Argv]
+) -> AbstractAsyncContextManager[None]:
+    """Serve the output of the commands in ``logs`` to clients that request them by name."""
+    shared = {name: SharedLog(argv) for name, argv in logs.items()}
+    callers = 0
+
+    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        nonlocal callers
+        callers += 1
+        try:
+            async with asyncio.timeout(PATIENCE_S):
+                wish = read_wish(await reader.readline())
+            if wish.log not in logs or callers > MAX_CALLERS:
+                log.warning("log_not_told", log=wish.log, callers=callers)
+                return
+            # A log may be silent for days, so only EOF shows that the client has disconnected.
+            await while_he_stays(shared[wish.log].tell(wish.since_s, writer), reader.read())
+        except (OSError, TimeoutError, ValueError) as error:
+            log.warning("log_not_told", why=str(error) or type(error).__name__)
+        finally:
+            callers -= 1
+
+    return serve_socket(paths.log_socket, attend, shared=True) if logs else nullcontext()
+
+
+open_log_door = serve_log_socket
+"""Its former name."""

@@ -1,0 +1,130 @@
+"""Selection of the logs to follow: those in the settings, and those of the services' resources.
+
+The log of a service that is bound to a systemd unit, a container or a Deployment is read without
+further configuration.
+"""
+
+import os
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from engine.config.loader import LogFile, Settings
+from engine.core.clock import Clock
+from engine.remediation.orchestrators.base_binding import Bound
+from engine.remediation.orchestrators.registry import follows
+from engine.remediation.orchestrators.systemd.binding import Systemd
+from engine.telemetry.actuator_logs import log_of_actuator
+from engine.telemetry.adapters.log_lines import Format
+from engine.telemetry.followed_logs import FollowedLog
+from engine.telemetry.log_commands import (
+    Argv,
+    CommandLog,
+    Journal,
+    JournalUnit,
+    Opened,
+    docker_logs,
+    printed_by,
+)
+from engine.telemetry.log_rotation import tail_of
+
+__all__ = ["LogSources"]
+
+
+class LogSources:
+    """The logs to follow, and the commands that must run to read them."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        clock: Clock,
+        actuator: Path | None = None,
+        speaks: Callable[[str], str] | None = None,
+    ) -> None:
+        """Select the logs. Privileged ones are read through the ``actuator`` socket if one is given.
+
+        ``speaks`` returns which process instance of a service has the most relevant log, if that is known.
+        """
+        self._actuator = actuator
+        self.behind_rights: dict[str, Argv] = {}
+        """Commands for container logs, by name. They are privileged: reading access also allows changes."""
+        self.logs: list[FollowedLog] = []
+        self.commands: list[CommandLog] = []
+        self._clock = clock
+        self._units: dict[bool, dict[str, str]] = {False: {}, True: {}}
+        """The service of each systemd unit, grouped by whether it is a user unit."""
+        self._levels = {_whole(it.unit): it.level for it in settings.log if it.unit}
+        by_file: dict[str, list[LogFile]] = {}
+        for log in settings.log:
+            if log.path:
+                by_file.setdefault(os.path.realpath(log.path), []).append(log)
+            else:
+                self._follow_named(log)
+        for logs in by_file.values():
+            self._follow_file(logs, [it.path for it in settings.log if it.path])
+        named = {log.service for log in settings.log}
+        # Follow the journal even for a unit with a log file, because start failures appear only
+        # there.
+        journalled = {log.service for log in settings.log if not log.path}
+        for service, binding in settings.resources.items():
+            if isinstance(binding, Systemd) and service not in journalled:
+                self._units[binding.user][_whole(binding.unit)] = service
+            elif isinstance(binding, Bound) and binding.keeps_log and service not in named:
+                chosen = partial(speaks, service) if speaks is not None else None
+                name, argv = follows(binding).follow(binding, chosen)
+                self._ask(name, service, argv)
+        for user, units in self._units.items():
+            self._follow_units(units, user=user)
+
+    def _follow_file(self, logs: list[LogFile], all_paths: list[str]) -> None:
+        """Follow a shared file only once, so that an error in it counts as one fault, not one per service."""
+        log, writers = logs[0], tuple(dict.fromkeys(it.service for it in logs))
+        level = next((it.level for it in logs if it.level), "")
+        tail = tail_of(log.path, all_paths)
+        self.logs.append(FollowedLog(log.path, log.service, log.format, tail, level, writers))
+
+    def _follow_named(self, log: LogFile) -> None:
+        if log.unit:
+            self._units[False][_whole(log.unit)] = log.service
+        elif log.container:
+            name, argv = f"of container {log.container}", docker_logs(log.container)
+            self._ask(name, log.service, argv, log.level)
+        else:
+            argv = printed_by(log.command)
+            self._run(" ".join(log.command), log.service, argv, None, log.level, (log.service,))
+
+    def _ask(self, name: str, service: str, argv: Argv, level: str = "") -> None:
+        self.behind_rights[name] = argv
+        asked = log_of_actuator(self._actuator, name) if self._actuator is not None else None
+        self._run(name, service, argv, asked, level)
+
+    def _run(
+        self,
+        name: str,
+        service: str,
+        argv: Argv,
+        opened: Opened | None = None,
+        level: str = "",
+        writers: tuple[str, ...] = (),
+    ) -> None:
+        command = CommandLog(argv, self._clock, opened)
+        self.commands.append(command)
+        self.logs.append(FollowedLog(name, service, Format.PLAIN, command, level, writers))
+
+    def _follow_units(self, units: dict[str, str], *, user: bool) -> None:
+        if not units:
+            return
+        journal = Journal(tuple(units), self._clock, user=user)
+        self.commands.append(journal.command)
+        self.logs += [
+            FollowedLog(
+                *(f"of {unit}", service, Format.JOURNALD, JournalUnit(journal, unit)),
+                self._levels.get(unit, ""),
+            )
+            for unit, service in units.items()
+        ]
+
+
+def _whole(unit: str) -> str:
+    """Return the full unit name that journald uses, such as ``orders.service`` for ``orders``."""
+    return unit if "." in unit else f"{unit}.service"

@@ -1,0 +1,138 @@
+"""Feeds the engine's ``NodeRegistry`` with node status from the bus and the data directory."""
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+
+import structlog
+from msgspec.structs import replace
+
+from engine.consensus.bus.remote import far_of
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.node_status import (
+    FREEZE_SUBJECT,
+    INFO_SUBJECT,
+    FreezeStatus,
+    NodeInfo,
+    read_status,
+)
+from engine.consensus.state_machine import Council
+from engine.core.clock import Clock
+from engine.core.codec import Malformed
+from engine.core.interfaces import Bus
+from engine.core.paths import RunPaths
+from engine.core.process.release import version_running
+from engine.core.signing import Verifier
+from engine.core.types import AuthorId, Post
+from engine.notify.engine_status import Situation
+from engine.remediation.resources.bindings import Binding
+from engine.server.nodes.enrolment import request_of, server_at
+from engine.server.nodes.join_protocol import unchecked
+from engine.server.nodes.node_registry import NodeRegistry
+from engine.server.nodes.reports import ENGINE
+from engine.stream.state import ScreenState
+from engine.telemetry.samples import Observation, StatusSeen
+
+__all__ = ["NodeMonitor"]
+
+REFRESH_EVERY_S = 1.0
+MAX_NOTICES = 8
+"""The limit of ``ScreenState.notices``."""
+log = structlog.get_logger()
+
+
+class NodeMonitor:
+    """Supplies all node information that the UI and notifications show."""
+
+    def __init__(
+        self,
+        paths: RunPaths,
+        council: Council,
+        founding: Manifest,
+        verifier: Verifier,
+        clock: Clock,
+    ) -> None:
+        """Monitor the nodes that are enrolled in ``council``. ``founding`` is the cluster's first fleet."""
+        self._paths = paths
+        self._council = council
+        self._verifier = verifier
+        self._clock = clock
+        self._registry = NodeRegistry(founding, version_running())
+        self._bus_servers: set[str] = set()
+        self._last_error = ""
+
+    @property
+    def _current(self) -> NodeRegistry:
+        self._registry.follow(self._council.constitutions)
+        return self._registry
+
+    async def run(self, bus: Bus, refresh: Callable[[], None]) -> None:
+        """Receive statuses until cancelled, and call ``refresh`` when ``resources`` may have changed."""
+        await bus.subscribe(f"{FREEZE_SUBJECT}.*", self._receive)
+        await bus.subscribe(f"{INFO_SUBJECT}.*", self._receive)
+        while True:
+            self._read_files()
+            refresh()
+            await asyncio.sleep(REFRESH_EVERY_S)
+
+    def _receive(self, subject: str, payload: bytes) -> None:
+        genesis, verifier, now_ms = self._council.genesis, self._verifier, self._clock.unix_ms()
+        try:
+            if subject.startswith(f"{FREEZE_SUBJECT}."):
+                status = read_status(payload, FreezeStatus, genesis, verifier)
+                self._current.take_freeze(status, now_ms)
+            else:
+                self._current.take_info(read_status(payload, NodeInfo, genesis, verifier), now_ms)
+        except Malformed as error:
+            if str(error) != self._last_error:
+                self._last_error = str(error)
+                log.warning("node_status_refused", subject=subject, why=self._last_error)
+
+    def _read_files(self) -> None:
+        posts = amendments_of(self._council.genesis).posts
+        servers = far_of(self._paths).servers if posts else ()
+        self._bus_servers = {it for it in posts if server_at(self._paths, it) in servers}
+        for monitor in (name for name, it in posts.items() if it.post is Post.WATCHER):
+            with suppress(Malformed):  # No request is stored.
+                request = unchecked(request_of(self._paths, monitor))
+                # Requests made while joining have no epoch yet, and do not prove that the monitor
+                # ran.
+                if request.known >= 0:
+                    self._current.earlier_contact(monitor, request.at_ms)
+
+    def take_report(self, author: AuthorId, statuses: Sequence[StatusSeen]) -> None:
+        """Record a node's report with its unfiltered service states."""
+        now_ms = self._clock.unix_ms()
+        self._current.contact(author, now_ms)
+        for seen in statuses:
+            self._current.take_services(author, seen.status, now_ms)
+
+    def see(self, seen: Observation) -> None:
+        """Record an unfiltered observation of the engine's own host."""
+        if isinstance(seen, StatusSeen):
+            self._current.take_services(ENGINE, seen.status, self._clock.unix_ms())
+
+    def resources(self, own: Mapping[str, Binding]) -> Mapping[str, Binding]:
+        """Return the resource bindings of all nodes, including the engine's own bindings ``own``."""
+        self._current.take_bindings("", own)
+        return self._current.resources()
+
+    def shown(self, state: ScreenState) -> ScreenState:
+        """Return ``state`` with the node rows, and with any freeze that only the actuators know about."""
+        registry, now_ms = self._current, self._clock.unix_ms()
+        frozen = self._council.frozen or registry.active_freeze(now_ms) is not None
+        rows = registry.rows(now_ms, frozen=frozen, bus_servers=self._bus_servers)
+        swarm = replace(state.swarm, frozen=frozen) if state.swarm is not None else None
+        own = registry.notices(rows, now_ms, frozen=frozen)[: MAX_NOTICES // 2]
+        notices = (*state.notices[: MAX_NOTICES - len(own)], *own)
+        return replace(state, swarm=swarm, nodes=rows, notices=notices)
+
+    def notified(self, situation: Situation) -> Situation:
+        """Return ``situation`` with failures added for duplicate copies of moved services."""
+        registry, now_ms = self._current, situation.at_ms
+        return replace(
+            situation,
+            troubles=(*situation.troubles, *registry.troubles(now_ms)),
+            alarms=(*registry.alarms(now_ms), *situation.alarms),
+        )

@@ -1,0 +1,70 @@
+"""Tracks which nodes were recently disconnected and what they did meanwhile. No I/O."""
+
+from collections.abc import Iterator, Mapping
+
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import ActedAlone, AuthorId
+from engine.notify.engine_status import Away
+from engine.notify.summary.formatting import span
+from engine.server.nodes.join_protocol import FRESH_MS
+from engine.server.nodes.permits import CUT_MS
+
+__all__ = ["Absences"]
+
+SILENT_MS = 60_000
+"""Silence after which a node is reported. A reboot or a network restart takes less."""
+TOLD_MS = 600_000
+"""How long the notice about a reconnected node is shown."""
+
+
+class Absences:
+    """The last contact with each node, and the actions it reported after reconnecting."""
+
+    def __init__(self) -> None:
+        self._heard: dict[AuthorId, int] = {}
+        self._back: dict[AuthorId, tuple[int, int]] = {}
+        """For each node, when it reconnected and how long it was disconnected."""
+        self._did: dict[AuthorId, list[ActedAlone]] = {}
+
+    def hear(self, place: AuthorId, now_ms: int) -> None:
+        """Record a contact with the node ``place``."""
+        away_ms = now_ms - self._heard.get(place, now_ms)
+        self._heard[place] = now_ms
+        if away_ms > CUT_MS:
+            self._back[place] = now_ms, away_ms
+
+    def silent(
+        self, fleet: Manifest, places: Mapping[AuthorId, str], now_ms: int
+    ) -> Iterator[Away]:
+        """Yield the nodes that run services of ``fleet`` and have been silent for a minute.
+
+        ``places`` maps each node's author ID to its name in the fleet.
+        """
+        for author, place in places.items():
+            services = tuple(str(it.name) for it in fleet.service if place and it.place == place)
+            since_ms = self._heard.setdefault(author, now_ms)
+            if services and now_ms - since_ms > SILENT_MS:
+                yield Away(place, since_ms, services)
+
+    def acted(self, place: AuthorId, deed: ActedAlone) -> None:
+        """Record an action that a node took while it was disconnected."""
+        # A node repeats its report, and the outcome of an action may become known later.
+        others = [
+            it
+            for it in self._did.get(place, ())
+            if (it.service, it.at_ms) != (deed.service, deed.at_ms)
+        ]
+        self._did[place] = sorted([*others, deed], key=lambda it: it.at_ms)[-8:]
+
+    def notices(self, now_ms: int) -> Iterator[str]:
+        """Yield one notice for each node that has recently reconnected."""
+        for place, (back_ms, away_ms) in self._back.items():
+            if now_ms - back_ms > TOLD_MS:
+                continue
+            since_ms = back_ms - away_ms - FRESH_MS  # Actions are timed by the node's clock.
+            deeds = [it for it in self._did.get(place, ()) if it.at_ms >= since_ms]
+            did = ", ".join(f"{it.repair} {it.service} ({it.outcome})" for it in deeds)
+            # A missing report does not prove that no action was taken: it needs a quorum and may be
+            # delayed.
+            what = f"; while cut off it used a permit: {did}" if did else ""
+            yield f"{place} is reachable again after {span(away_ms)}{what}"

@@ -1,0 +1,49 @@
+"""Places agents on nodes so that losing one machine does the least harm. No I/O."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+
+from engine.core.types import AgentId
+
+__all__ = ["HERE", "losses", "spread"]
+
+HERE = ""
+"""The node name that stands for the engine's host."""
+
+
+def spread(stands: Mapping[AgentId, str], places: Sequence[str]) -> dict[AgentId, str]:
+    """Return the fewest moves after which the machines' agent counts differ by at most one.
+
+    ``stands`` gives each agent's current node. ``places`` lists the nodes other than the engine's host.
+    """
+    machines = [HERE, *places]
+    count = Counter(dict.fromkeys(machines, 0))
+    count.update(at for at in stands.values() if at in count)
+    moves = {}
+    most = -(-len(stands) // len(machines))
+    least = len(stands) // len(machines)
+    # Start with the last agent, so that the primary stays where it is.
+    for agent, at in reversed([*stands.items()]):
+        emptiest = min(machines, key=lambda it: count[it])
+        is_crowded = at not in count or count[at] > most
+        if is_crowded or (count[at] > least and count[emptiest] < least):
+            if at in count:
+                count[at] -= 1
+            count[emptiest] += 1
+            moves[agent] = emptiest
+    return moves
+
+
+def losses(stands: Mapping[AgentId, str], quorum: int, buses: Sequence[str]) -> list[str]:
+    """Return the machines whose loss stops all decisions.
+
+    Such a machine hosts too many agents, or the only bus server. ``buses`` lists the machines that
+    have a bus server.
+    """
+    count = Counter(stands.values())
+    machines = dict.fromkeys([*stands.values(), *buses])
+    return [
+        it
+        for it in machines
+        if len(stands) - count[it] < quorum or not [bus for bus in buses if bus != it]
+    ]

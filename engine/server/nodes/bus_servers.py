@@ -1,0 +1,85 @@
+"""Tracks which nodes run a bus server. A node requests it, and an operator allows it.
+
+A server can read and drop all its clients' traffic, so a node cannot decide this alone. Each node
+has up to three files in the engine's data directory: its request, the permission, and the server in
+use.
+"""
+
+from pathlib import Path
+
+import msgspec
+
+from engine.consensus.bus.remote import Server
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import bytes_in
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.paths import RunPaths
+from engine.stream.wire import MAX_COMMAND_BYTES
+
+__all__ = ["BusServers"]
+
+_ACTIVE, _REQUESTED, _ALLOWED = "server", "server-request", "server-allowed"
+
+
+class BusServers:
+    """The bus server requests and permissions of one instance."""
+
+    def __init__(self, paths: RunPaths) -> None:
+        self._folder = paths.awaited
+
+    def active(self, node: str) -> Server | None:
+        """Return the bus server that ``node`` runs for the swarm, if any."""
+        return self._server(node, _ACTIVE)
+
+    def requested(self, node: str) -> Server | None:
+        """Return the bus server that ``node`` has requested and no operator has allowed yet."""
+        return self._server(node, _REQUESTED)
+
+    def is_allowed(self, node: str) -> bool:
+        """Check whether an operator has allowed ``node`` to run a server."""
+        return bool(self._read(node, _ALLOWED))
+
+    def request(self, node: str, node_key: bytes, server: Server) -> None:
+        """Use ``server`` if the node with this key may run one; else keep it as a request.
+
+        A server that was in use before permissions existed stays in use, at its address.
+        """
+        if self._read(node, _ALLOWED) == node_key or server == self.active(node):
+            self._activate(node, server)
+        else:
+            self._write(node, _REQUESTED, msgspec.json.encode(server))
+
+    def allow(self, node: str, node_key: bytes) -> None:
+        """Let the node with this key run a server, at once if it has asked for one."""
+        self._write(node, _ALLOWED, node_key)
+        if (server := self.requested(node)) is not None:
+            self._activate(node, server)
+
+    def forget(self, node: str) -> None:
+        """Remove the permission, the request and the server of ``node``."""
+        for kind in (_ALLOWED, _ACTIVE, _REQUESTED):
+            self._file(node, kind).unlink(missing_ok=True)
+
+    def _activate(self, node: str, server: Server) -> None:
+        self._write(node, _ACTIVE, msgspec.json.encode(server))
+        self._file(node, _REQUESTED).unlink(missing_ok=True)
+
+    def _server(self, node: str, kind: str) -> Server | None:
+        try:
+            return msgspec.json.decode(self._read(node, kind), type=Server)
+        except msgspec.DecodeError:
+            return None
+
+    def _read(self, node: str, kind: str) -> bytes:
+        try:
+            return bytes_in(self._file(node, kind), MAX_COMMAND_BYTES, "remove the file")
+        except (OSError, Malformed):
+            return b""
+
+    def _write(self, node: str, kind: str, data: bytes) -> None:
+        if self._read(node, kind) != data:
+            self._folder.mkdir(mode=0o700, exist_ok=True)
+            replace_file(self._file(node, kind), data, mode=PRIVATE)
+
+    def _file(self, node: str, kind: str) -> Path:
+        return self._folder / f"{node}.{kind}"

@@ -1,0 +1,391 @@
+"""The engine's side of joining: handles join requests and sends enrolled nodes their configuration.
+
+Joins that need an operator go through files in the data directory. Each expected node has a
+one-time key, which ``main.py place add`` writes, and its newest request, which that command reads.
+"""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from engine.config.loader import settings_of
+from engine.consensus.bus.nkey import checked_bus_key
+from engine.consensus.bus.remote import Far, Server, far_of
+from engine.consensus.clients import submission_in
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.join_tokens import name_key, names_in_use
+from engine.consensus.ledger.replay import Replay
+from engine.core.clock import Clock
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import bytes_in, text_in
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.paths import RunPaths
+from engine.core.signing import Verifier
+from engine.core.types import AgentId, AuthorId, Entry, Frozen, Post, ServiceName, Thawed
+from engine.remediation.actuator.socket_reply import Answer, refusal
+from engine.server.nodes.bus_servers import BusServers
+from engine.server.nodes.join_protocol import (
+    AgentProgress,
+    Awaited,
+    Page,
+    Request,
+    Welcome,
+    is_signed_by,
+    progress_in,
+    read_request,
+    token_refusal,
+    unchecked,
+)
+from engine.stream.invitation import address_of
+from engine.stream.saved_engines import is_name
+from engine.stream.wire import MAX_COMMAND_BYTES
+
+__all__ = [
+    "Enrolment",
+    "await_machine",
+    "awaited_key",
+    "awaited_nodes",
+    "forget_machine",
+    "host_at",
+    "hosted_anywhere",
+    "hosted_at",
+    "keep_word",
+    "reported_cpu_s",
+    "request_of",
+    "server_at",
+]
+
+MAX_PAPER_BYTES = 16 << 20
+"""Maximum size of a configuration file sent to a node. The epoch configurations grow with each change."""
+_WORD = "freeze"
+_ANEW = "give the command for it anew"
+
+
+class Enrolment:
+    """Handles the requests that nodes send to the engine's port."""
+
+    def __init__(self, paths: RunPaths, replay: Replay, verifier: Verifier, clock: Clock) -> None:
+        """Use the effective configuration from ``replay`` to answer requests."""
+        self._paths = paths
+        self._replay = replay
+        self._verifier = verifier
+        self._clock = clock
+        self._bus_servers = BusServers(paths)
+
+    def answer(self, raw: bytes) -> Answer:
+        """Handle the signed request ``raw``. The reply is a ``Welcome`` as JSON, or the reason for rejection."""
+        try:
+            progress = progress_in(raw)
+            welcome = self._welcome(raw) if progress is None else self._note_progress(raw, progress)
+        except (Malformed, OSError) as error:
+            return Answer(refusal(str(error)), refused=True)
+        return Answer(msgspec.json.encode(welcome).decode(), refused=False)
+
+    def _welcome(self, raw: bytes) -> Welcome:
+        genesis, now_ms = self._replay.council.genesis, self._clock.unix_ms()
+        name = unchecked(raw).name
+        amendments = amendments_of(genesis)
+        post = amendments.posts.get(name)
+        key = post.public_key if post is not None else awaited_key(self._paths, name, now_ms)
+        if not is_signed_by(raw, key, self._verifier):
+            for token, it in amendments.join_tokens.items():
+                if is_signed_by(raw, it.public_key, self._verifier):
+                    request = read_request(
+                        raw, it.public_key, genesis.cluster, self._verifier, now_ms
+                    )
+                    return self._welcome_by_token(request, token)
+        request = read_request(raw, key, genesis.cluster, self._verifier, now_ms)
+        if post is None:
+            return self._welcome_invited(raw, request)
+        self._keep_request(raw, request)
+        taken = _nodes_by_service(self._replay.council.manifest)
+        if post.public_key != request.public_key:
+            return Welcome(taken=taken, epoch=genesis.epoch)
+        self._note(request, post.post)
+        welcome = Welcome(
+            enrolled=True,
+            taken=taken,
+            epoch=genesis.epoch,
+            far=self._far(name),
+            promise=self._promise(),
+            hosts=hosted_at(self._paths, name),
+            word=_newest_word(self._paths),
+            awaited=bool(awaited_key(self._paths, name, now_ms)),
+            bus_denied=request.server not in (None, server_at(self._paths, name)),
+        )
+        if request.known >= genesis.epoch:
+            return welcome
+        paths = self._paths
+        return msgspec.structs.replace(
+            welcome,
+            genesis=_paper(paths.genesis),
+            policy=_paper(paths.policy),
+            fleet=_paper(paths.manifest),
+            charters=_paper(paths.charters),
+        )
+
+    def _welcome_invited(self, raw: bytes, request: Request) -> Welcome:
+        """Answer a node that has a one-time invitation, and store its request for ``place add``."""
+        awaited = _awaited(self._paths, request.name)
+        if (
+            awaited
+            and awaited.issuer
+            and awaited.issuer not in self._replay.council.changes.operators
+        ):
+            raise Malformed(
+                f"this line is void: its issuer {awaited.issuer} was revoked. Ask an admin for a new one"
+            )
+        welcome = self._welcome_new(request)
+        if not welcome.key_retired:
+            self._keep_request(raw, request)
+        return welcome
+
+    def _welcome_by_token(self, request: Request, token: AuthorId) -> Welcome:
+        """Answer a node that has a join token. Nothing that it sends is stored."""
+        council, name = self._replay.council, request.name
+        changes = council.changes
+        due = changes.due
+        if name in due.posts and due.posts[name].public_key == request.public_key:
+            return self._welcome_new(request)
+        if token not in due.join_tokens or self._clock.unix_ms() >= due.join_tokens[token].until_ms:
+            raise Malformed(token_refusal(token))
+        if not changes.is_name_free(name):
+            reinstalled = (
+                f". If this host is {name} and has lost its keys, first run on the engine's host: "
+                f"main.py place remove {name}"
+            )
+            raise Malformed(
+                f"the name {name} is already in use. Choose another one with --name NAME"
+                f"{reinstalled if due.places.get(name) and name in due.posts else ''}"
+            )
+        welcome = self._welcome_new(request)
+        used = names_in_use(due.fleet_in(council.founding.fleet))
+        alike = {it.name: "" for it in request.what_runs().service if name_key(it.name) in used}
+        return msgspec.structs.replace(welcome, taken=alike | welcome.taken)
+
+    def _welcome_new(self, request: Request) -> Welcome:
+        """Answer a node whose key is not in effect yet.
+
+        The answer uses the next epoch's configuration, because other nodes may be joining too.
+        """
+        council = self._replay.council
+        due = council.changes.due
+        post = due.posts.get(request.name)
+        pending = post is not None and post.public_key == request.public_key
+        if request.name not in amendments_of(council.genesis).posts:
+            self._bus_servers.forget(request.name)  # Left by a removed node.
+        return Welcome(
+            taken=_nodes_by_service(due.fleet_in(council.founding.fleet)),
+            epoch=council.genesis.epoch,
+            pending=pending,
+            key_retired=not pending and request.public_key in council.changes.used,
+        )
+
+    def _keep_request(self, raw: bytes, request: Request) -> None:
+        if request.what_runs().service or request.outside:
+            self._paths.awaited.mkdir(mode=0o700, exist_ok=True)
+            replace_file(_word(self._paths, request.name), raw, mode=PRIVATE)
+
+    def _note_progress(self, raw: bytes, progress: AgentProgress) -> Welcome:
+        post = amendments_of(self._replay.council.genesis).posts.get(progress.node)
+        if post is None or not is_signed_by(raw, post.public_key, self._verifier):
+            raise Malformed("this progress report is not signed by a node")
+        if hosted_at(self._paths, progress.node).get(progress.agent) == progress.generation:
+            _keep(_progress(self._paths, progress.agent), msgspec.json.encode(progress).decode())
+        return Welcome()
+
+    def _far(self, name: AuthorId) -> Far:
+        """Return the bus settings for node ``name``. Only bus servers get the client list and the password."""
+        far = far_of(self._paths)
+        if server_at(self._paths, name) in far.servers:
+            return far
+        return msgspec.structs.replace(far, members={}, password="")
+
+    def _promise(self) -> Page:
+        settings = settings_of(self._paths)
+        promise = settings.promise if settings is not None else None
+        return Page(promise.url, promise.host or "") if promise is not None else Page()
+
+    def _note(self, request: Request, post: Post) -> None:
+        """Store the bus keys of the node and its assigned agents, the agents' claims, and any server request.
+
+        Raises:
+            Malformed: The request contains something that would keep the bus from starting.
+        """
+        paths, hosts = self._paths, hosted_at(self._paths, request.name)
+        if request.server is not None:
+            if post is not Post.HANDS:
+                raise Malformed("who only watches from outside has no server of the bus")
+            _require_server(request.server)
+        _keep_key(paths, request.name, request.bus_key)
+        for it in request.hosted:
+            if hosts.get(it.agent) == it.generation:
+                _keep_key(paths, it.agent, it.bus_key)
+                if it.claimed:
+                    _keep(paths.claim(it.agent, it.generation), it.claimed.decode(errors="replace"))
+        if request.server is not None:
+            self._bus_servers.request(request.name, request.public_key, request.server)
+
+
+def _nodes_by_service(fleet: Manifest) -> dict[ServiceName, str]:
+    return {it.name: it.place for it in fleet.service}
+
+
+def keep_word(paths: RunPaths, entry: Entry, author: AuthorId) -> None:
+    """Store the freeze or unfreeze by ``author`` in ``entry``, for nodes that missed it."""
+    if not paths.awaited.exists():
+        return
+    for raw in entry.batch:
+        with suppress(Malformed):  # Other submissions in the batch may be invalid.
+            said = submission_in(raw)
+            if said.author == author and isinstance(said.operations[0], Frozen | Thawed):
+                replace_file(paths.awaited / _WORD, raw, mode=PRIVATE)
+
+
+def _newest_word(paths: RunPaths) -> bytes:
+    try:
+        return bytes_in(paths.awaited / _WORD, MAX_COMMAND_BYTES, _ANEW)
+    except (OSError, Malformed):
+        return b""
+
+
+def _keep(file: Path, text: str) -> None:
+    """Write ``text`` only if it differs, because other processes react when the file changes."""
+    if not file.exists() or file.read_text().strip() != text:
+        replace_file(file, text + "\n")
+
+
+def _keep_key(paths: RunPaths, user: str, key: str) -> None:
+    """Store the bus key of ``user``. Reject a duplicate key, which would keep the server from starting."""
+    file = paths.bus_member(user)
+    checked_bus_key(key, user)
+    others = (it for it in file.parent.glob(f"*{file.suffix}") if it != file)
+    if any(it.read_text().strip() == key for it in others):
+        raise Malformed(f"{user}: somebody else has this key to the bus; leave, and join anew")
+    _keep(file, key)
+
+
+def _require_server(server: Server) -> None:
+    """Reject a bus server whose addresses or certificate other servers or clients could not parse."""
+    for address in (server.callers, server.servers):
+        if address_of(address) != address:
+            raise Malformed(
+                f"{address!r} is no address of a server; join anew with --bus HOST:PORT"
+            )
+    try:
+        found = x509.load_pem_x509_certificate(server.certificate.encode())
+    except ValueError as error:
+        raise Malformed(f"{server.callers}: no certificate: {error}") from None
+    if found.public_bytes(Encoding.PEM).decode() != server.certificate:
+        raise Malformed(f"{server.callers}: more than one certificate")
+
+
+def _paper(file: Path) -> str:
+    return text_in(file, MAX_PAPER_BYTES, "start the engine anew") if file.exists() else ""
+
+
+# --- Files shared with the CLI commands -----------------------------------------------------------
+
+
+def await_machine(paths: RunPaths, name: str, awaited: Awaited) -> None:
+    """Allow the node ``name`` to send requests to the engine with a one-time key."""
+    paths.awaited.mkdir(mode=0o700, exist_ok=True)
+    _word(paths, name).unlink(missing_ok=True)
+    replace_file(_key(paths, name), msgspec.json.encode(awaited), mode=PRIVATE)
+
+
+def forget_machine(paths: RunPaths, name: str) -> None:
+    """Remove the one-time key and the stored request of the node ``name``."""
+    _key(paths, name).unlink(missing_ok=True)
+    _word(paths, name).unlink(missing_ok=True)
+
+
+def awaited_key(paths: RunPaths, name: str, now_ms: int) -> bytes:
+    """Return the valid one-time public key for the node ``name``, or ``b""`` if there is none."""
+    awaited = _awaited(paths, name)
+    return awaited.public_key if awaited is not None and now_ms < awaited.until_ms else b""
+
+
+def awaited_nodes(paths: RunPaths, now_ms: int) -> dict[str, Awaited]:
+    """Return the one-time invitations that have not expired, by node name."""
+    found = {it.stem: _awaited(paths, it.stem) for it in sorted(paths.awaited.glob("*.key"))}
+    return {name: it for name, it in found.items() if it is not None and now_ms < it.until_ms}
+
+
+def _awaited(paths: RunPaths, name: str) -> Awaited | None:
+    if not is_name(name):
+        return None
+    try:
+        data = bytes_in(_key(paths, name), MAX_COMMAND_BYTES, _ANEW)
+        return msgspec.json.decode(data, type=Awaited)
+    except (OSError, Malformed, msgspec.DecodeError):
+        return None
+
+
+def request_of(paths: RunPaths, name: AuthorId) -> bytes:
+    """Return the newest signed request from the node ``name``, or ``b""`` if there is none."""
+    try:
+        return bytes_in(_word(paths, name), MAX_COMMAND_BYTES, _ANEW)
+    except (OSError, Malformed):
+        return b""
+
+
+def host_at(paths: RunPaths, name: str, agents: Mapping[AgentId, int]) -> None:
+    """Assign ``agents`` to the node ``name``. The mapping gives each agent's generation number."""
+    paths.awaited.mkdir(mode=0o700, exist_ok=True)
+    replace_file(_hosts(paths, name), msgspec.json.encode(agents), mode=PRIVATE)
+
+
+def hosted_at(paths: RunPaths, name: str) -> dict[AgentId, int]:
+    """Return the agents that are assigned to the node ``name``, with their generation numbers."""
+    try:
+        data = bytes_in(_hosts(paths, name), MAX_COMMAND_BYTES, _ANEW)
+        return msgspec.json.decode(data, type=dict[AgentId, int])
+    except (OSError, Malformed, msgspec.DecodeError):
+        return {}
+
+
+def hosted_anywhere(paths: RunPaths) -> frozenset[tuple[AgentId, int]]:
+    """Return all agents that are assigned to any node, with their generation numbers."""
+    names = [it.stem for it in paths.awaited.glob("*.hosts")]
+    return frozenset(it for name in names for it in hosted_at(paths, name).items())
+
+
+def server_at(paths: RunPaths, name: str) -> Server | None:
+    """Return the bus server that the node ``name`` runs, if any."""
+    return BusServers(paths).active(name)
+
+
+def reported_cpu_s(paths: RunPaths, agent: AgentId, generation: int) -> int:
+    """Return the CPU seconds that a node last reported for this successor of ``agent``; 0 if none."""
+    try:
+        data = bytes_in(_progress(paths, agent), MAX_COMMAND_BYTES, _ANEW)
+        progress = msgspec.json.decode(data, type=AgentProgress)
+    except (OSError, Malformed, msgspec.DecodeError):
+        return 0
+    return progress.cpu_s if progress.generation == generation else 0
+
+
+def _hosts(paths: RunPaths, name: str) -> Path:
+    return paths.awaited / f"{name}.hosts"
+
+
+def _progress(paths: RunPaths, agent: AgentId) -> Path:
+    return paths.awaited / f"{agent}.progress"
+
+
+def _key(paths: RunPaths, name: str) -> Path:
+    return paths.awaited / f"{name}.key"
+
+
+def _word(paths: RunPaths, name: str) -> Path:
+    return paths.awaited / f"{name}.word"
+
+
+Desk = Enrolment
+"""Its former name."""

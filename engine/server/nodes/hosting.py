@@ -1,0 +1,142 @@
+"""Runs the agents and the bus server that a node hosts for the swarm."""
+
+import asyncio
+import os
+import signal
+import sys
+from pathlib import Path
+
+import structlog
+from msgspec.structs import replace
+
+from engine.consensus.bus import server
+from engine.consensus.bus.nkey import BusKey
+from engine.consensus.bus.remote import Server, far_of, write_far
+from engine.core.clock import Clock
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import bytes_in
+from engine.core.paths import RunPaths
+from engine.core.process.cpu_time import cpu_seconds
+from engine.core.process.supervisor import Child, Supervisor
+from engine.core.signing import KeyFileError
+from engine.core.types import AgentId
+from engine.server.nodes.join_protocol import AgentProgress, Hosted, Welcome
+from engine.server.nodes.membership import Papers
+from engine.stream.link import NotFound
+
+__all__ = ["Hosting"]
+
+MAIN = Path(__file__).resolve().parents[3] / "main.py"
+BUS = "nats"
+MAX_CLAIM_BYTES = 4 << 10
+REPORT_EVERY_S = 5.0
+PROGRESS_REPORTS = 360
+"""Number of progress reports after an agent starts. They cover half an hour, the longest that a command waits."""
+log = structlog.get_logger()
+
+
+class Hosting:
+    """Supervises the agent processes and the bus server on one node."""
+
+    def __init__(self, papers: Papers, clock: Clock) -> None:
+        """Create the supervisor, with no processes yet."""
+        self._papers = papers
+        self._paths = papers.paths
+        self._supervisor = Supervisor(clock, lambda _: None)
+        self._agents: dict[AgentId, int] = {}
+        self._reporting: asyncio.Task[None] | None = None
+        self._bus_denied = False
+
+    @property
+    def server(self) -> Server | None:
+        """This node's bus server with its public addresses, or None if it has none."""
+        callers = self._papers.serves
+        return server.own_server(self._paths, callers) if callers else None
+
+    @property
+    def hosted(self) -> tuple[Hosted, ...]:
+        """The agents that run on this node, with their signed claims."""
+        return tuple(
+            Hosted(agent, generation, _bus_key(self._paths, agent).public, self._claim(agent))
+            for agent, generation in self._agents.items()
+        )
+
+    def _claim(self, agent: AgentId) -> bytes:
+        file = self._paths.claim(agent, self._agents[agent])
+        try:
+            return bytes_in(file, MAX_CLAIM_BYTES, "start the place anew")
+        except (OSError, Malformed):
+            return b""
+
+    async def follow(self, welcome: Welcome) -> None:
+        """Start and stop processes so that exactly those assigned in ``welcome`` are running."""
+        if welcome.bus_denied and not self._bus_denied:
+            fix = f"on the engine's host: main.py place bus {self._papers.known.person}"
+            log.warning("bus_server_not_allowed", fix=fix)
+        self._bus_denied = welcome.bus_denied
+        if welcome.bus_denied and any(it.name == BUS for it in self._supervisor.states):
+            await self._supervisor.retire(BUS)
+        if welcome.far.servers:
+            self._serve(welcome)
+        for agent in [it for it in self._agents if welcome.hosts.get(it) != self._agents[it]]:
+            log.info("agent_leaves", agent=agent)
+            await self._supervisor.retire(agent)
+            del self._agents[agent]
+        for agent, generation in welcome.hosts.items():
+            _bus_key(self._paths, agent)
+            self._papers.show_way(agent, welcome.far)
+            if agent not in self._agents:
+                log.info("agent_comes", agent=agent, generation=generation)
+                self._agents[agent] = generation
+                self._supervisor.add(self._child(agent, generation))
+                await self._stop_reporting()
+                self._reporting = asyncio.create_task(self._report_progress())
+
+    async def _report_progress(self) -> None:
+        """Report each local agent's CPU time, because a new agent is silent while it replays the ledger."""
+        for _ in range(PROGRESS_REPORTS):
+            await asyncio.sleep(REPORT_EVERY_S)
+            pids = {it.name: it.pid for it in self._supervisor.states}
+            for agent, generation in list(self._agents.items()):
+                try:
+                    node, cpu_s = self._papers.known.person, cpu_seconds(pids.get(agent, 0))
+                    await self._papers.report(AgentProgress(node, agent, generation, cpu_s))
+                except (NotFound, Malformed, KeyFileError) as error:
+                    log.debug("progress_not_reported", why=str(error))
+
+    async def _stop_reporting(self) -> None:
+        if self._reporting is not None:
+            self._reporting.cancel()
+            await asyncio.wait({self._reporting})
+
+    def _serve(self, welcome: Welcome) -> None:
+        before = far_of(self._paths)
+        runs = any(it.name == BUS for it in self._supervisor.states)
+        own = self.server
+        if own is None or own not in welcome.far.servers or (runs and welcome.far == before):
+            return  # No bus server is needed here, or nothing has changed.
+        write_far(self._paths, welcome.far)
+        agents = [str(it) for it, member in welcome.far.members.items() if member.post is None]
+        prepared = server.prepare_far(self._paths, agents, self._papers.known.person)
+        if not runs:
+            log_file = self._paths.bus / "nats.err"
+            self._supervisor.add(Child(BUS, list(prepared.argv), log_file))
+            return
+        anew = replace(welcome.far, members={}) != replace(before, members={})
+        pid = next(it.pid for it in self._supervisor.states if it.name == BUS)
+        if pid:
+            os.kill(pid, signal.SIGTERM if anew else signal.SIGHUP)
+
+    def _child(self, agent: AgentId, generation: int) -> Child:
+        argv = [sys.executable, str(MAIN), "agent", "--run-dir", str(self._paths.root)]
+        argv += ["--id", agent, "--generation", str(generation)]
+        return Child(agent, argv, self._paths.agents / f"{agent}.err")
+
+    async def stop(self) -> None:
+        """Stop all hosted processes."""
+        await self._stop_reporting()
+        await self._supervisor.stop()
+
+
+def _bus_key(paths: RunPaths, user: str) -> BusKey:
+    return BusKey(paths.bus_credential(user).with_suffix(".key"))

@@ -1,0 +1,226 @@
+"""The messages between a node and the engine, for joining and for fetching configuration. No I/O.
+
+A node signs with the one-time key from its invitation until its own key is registered, and with its
+own key afterwards. The engine registers nothing itself: it stores the request for an operator to
+approve.
+"""
+
+import zlib
+from typing import Annotated
+
+import msgspec
+
+from engine.consensus.bus.remote import Far, Server
+from engine.consensus.cluster.fleet_manifest import MAX_SERVICES, CallSpec, ServiceSpec
+from engine.core.codec import Malformed, decode, encode
+from engine.core.signing import Domain, Signer, Verifier
+from engine.core.types import MAX_TEXT, AgentId, AuthorId, Digest, ServiceName, Signed
+from engine.stream.saved_engines import is_name
+
+__all__ = [
+    "ABOUT",
+    "NOT_AWAITED",
+    "AgentProgress",
+    "Awaited",
+    "Found",
+    "Hosted",
+    "Page",
+    "Request",
+    "Welcome",
+    "is_signed_by",
+    "progress_in",
+    "read_request",
+    "signed_request",
+    "token_refusal",
+    "unchecked",
+]
+
+ABOUT = "place"
+"""The ``about`` value of a command that carries a node's request."""
+NOT_AWAITED = "no machine is awaited as"
+"""Prefix of the error for an unknown key. A one-time key also gets it once the node's own key takes effect."""
+FRESH_MS = 60_000
+MOST_HOSTED = 16
+MAX_FOUND_BYTES = 256 << 10
+"""Maximum uncompressed size of a node's service list. 512 services with all their aliases take half of it."""
+
+
+class Found(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """The services on a node, and the calls between them."""
+
+    service: Annotated[tuple[ServiceSpec, ...], msgspec.Meta(max_length=MAX_SERVICES)] = ()
+    call: Annotated[tuple[CallSpec, ...], msgspec.Meta(max_length=4 * MAX_SERVICES)] = ()
+
+    def packed(self) -> bytes:
+        """Return the compressed encoding that is sent in a request."""
+        return zlib.compress(encode(self), 9)
+
+
+class Hosted(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """An agent that runs on a node."""
+
+    agent: AgentId
+    generation: int
+    """The agent's generation number, which counts its replacements."""
+    bus_key: str
+    claimed: bytes = b""
+    """The claim that ``engine.consensus.cluster.agent_generations`` publishes. Empty until the agent has made one."""
+
+
+class Request(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """A node's request to the engine, with its keys and its current state."""
+
+    cluster: Digest
+    name: AuthorId
+    at_ms: int
+    """Unix milliseconds by the node's clock."""
+    epoch: int
+    """The epoch that ``claim`` is for: the newest one that the node knows."""
+    public_key: bytes
+    claim: bytes
+    """The node key's signature over the node's name, as ``Enrolled`` requires."""
+    bus_key: str
+    """The node's public key for the bus."""
+    found: bytes
+    """The node's services, as a compressed ``Found``."""
+    known: int = 0
+    """The newest epoch whose configuration the node already has."""
+    hosted: Annotated[tuple[Hosted, ...], msgspec.Meta(max_length=MOST_HOSTED)] = ()
+    server: Server | None = None
+    """The bus server that the node runs or asks to run."""
+    outside: bool = False
+    """Whether the node is an external monitor, which runs no services of the fleet."""
+
+    def what_runs(self) -> Found:
+        """Decompress and return the node's services.
+
+        Raises:
+            Malformed: The data is invalid or too large.
+        """
+        unpacking = zlib.decompressobj()
+        try:
+            data = unpacking.decompress(self.found, MAX_FOUND_BYTES)
+        except zlib.error as error:
+            raise Malformed(f"not what runs on a machine: {error}") from None
+        if unpacking.unconsumed_tail:
+            raise Malformed(f"more than {MAX_FOUND_BYTES} bytes about one machine")
+        return decode(data, Found)
+
+
+class Awaited(msgspec.Struct, frozen=True):
+    """A node for which an operator has created a one-time invitation."""
+
+    public_key: bytes
+    """The public half of the invitation's one-time key."""
+    until_ms: int
+    issuer: AuthorId = AuthorId("")
+    """The operator who created the invitation. Revoking that operator voids it."""
+
+
+class AgentProgress(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="agent-progress"):
+    """A node's progress report on a newly started agent. Its only effect is to extend a command's timeout."""
+
+    node: AuthorId
+    agent: AgentId
+    generation: int
+    cpu_s: int
+
+
+class Page(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The URL and host name of the user-facing probe. Empty if the engine has no probe."""
+
+    url: str = ""
+    host: str = ""
+
+
+class Welcome(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The engine's response to a node's request."""
+
+    enrolled: bool = False
+    """Whether the node's own key is in effect."""
+    taken: dict[ServiceName, str] = {}
+    """The node of each service in the fleet. A node renames local services whose names are taken."""
+    epoch: int = 0
+    genesis: str = ""
+    """The bootstrap files (this field, ``policy``, ``fleet``) and the proofs of later epochs (``charters``)."""
+    policy: str = ""
+    fleet: str = ""
+    charters: str = ""
+    far: Far = Far()
+    """The addresses of the bus, and the clients that may connect."""
+    promise: Page = Page()
+    """The engine's user-facing probe."""
+    hosts: dict[AgentId, int] = {}
+    """The agents that the node must run, with their generation numbers."""
+    word: bytes = b""
+    """The newest signed freeze or unfreeze command, for a node that missed it while disconnected."""
+    pending: bool = False
+    """Whether the node's own key is in the ledger and takes effect with the next epoch."""
+    awaited: bool = False
+    """Whether ``place add`` is still running for this node, and may need it to rename services."""
+    key_retired: bool = False
+    """Whether the node's own key was removed. A removed key cannot be reused, so the node needs a new one."""
+    bus_denied: bool = False
+    """Whether the node has asked to run a bus server and no operator has allowed it."""
+
+
+def signed_request(request: Request | AgentProgress, signer: Signer) -> bytes:
+    """Sign ``request`` and return the encoded ``Signed`` envelope."""
+    payload = encode(request)
+    return encode(Signed(payload, signer.sign(Domain.PLACE, payload)))
+
+
+def token_refusal(token: str) -> str:
+    """Return the error for a join token that is no longer valid."""
+    return (
+        f"the join token {token} is revoked or has expired. An admin creates a new one with: "
+        "main.py place token create"
+    )
+
+
+def is_signed_by(raw: bytes, key: bytes, verifier: Verifier) -> bool:
+    """Check whether the holder of ``key`` has signed the node's message in ``raw``.
+
+    Raises:
+        Malformed: it is not a signed message.
+    """
+    signed = decode(raw, Signed)
+    return bool(key) and verifier.verify(key, Domain.PLACE, signed.payload, signed.signature)
+
+
+def progress_in(raw: bytes) -> AgentProgress | None:
+    """Return the progress report in ``raw``, with its signature unchecked; None for any other message."""
+    try:
+        return decode(decode(raw, Signed).payload, AgentProgress)
+    except Malformed:
+        return None
+
+
+def read_request(
+    raw: bytes, key: bytes, cluster: Digest, verifier: Verifier, now_ms: int
+) -> Request:
+    """Decode the request in ``raw`` and check that ``key`` has recently signed it for this cluster.
+
+    Raises:
+        Malformed: The request is invalid, stale, or signed by another key or for another cluster.
+    """
+    request = unchecked(raw)
+    if not is_signed_by(raw, key, verifier):
+        raise Malformed(f"{NOT_AWAITED} {request.name[:MAX_TEXT]}")
+    if request.cluster != cluster:
+        raise Malformed("signed for another cluster")
+    if abs(now_ms - request.at_ms) > FRESH_MS:
+        apart_s = abs(now_ms - request.at_ms) // 1_000
+        raise Malformed(f"the clocks of that machine and the engine's differ by {apart_s} s")
+    if not is_name(request.name):
+        raise Malformed(f"{request.name[:MAX_TEXT]!r} is no name of a machine")
+    return request
+
+
+def unchecked(raw: bytes) -> Request:
+    """Decode the request in ``raw`` without checking its signature.
+
+    Raises:
+        Malformed: ``raw`` is not a node's request.
+    """
+    return decode(decode(raw, Signed).payload, Request)

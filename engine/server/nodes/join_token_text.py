@@ -1,0 +1,48 @@
+"""Encodes and parses join tokens, and derives a node's default name. No I/O."""
+
+import re
+
+from engine.core.codec import Malformed
+from engine.core.net.access import MAX_NAME
+from engine.stream.invitation import Invitation, read_invitation
+from engine.stream.saved_engines import is_name
+
+__all__ = ["is_token", "node_name_of", "read_token", "token_text"]
+
+PREFIX = "token:"
+"""Distinguishes a token from a one-time invitation, which starts with a name and so has no colon there."""
+_TOKEN = re.compile(rf"(?:^|\s){PREFIX}")
+
+
+def token_text(invitation: Invitation) -> str:
+    """Encode the token whose name and key are in ``invitation`` as a string to paste."""
+    return PREFIX + invitation.word
+
+
+def is_token(text: str) -> bool:
+    """Check whether ``text`` is a join token, or a command line with one."""
+    return _TOKEN.search(text) is not None
+
+
+def read_token(text: str) -> Invitation:
+    """Return the name, key and engine of the token in ``text``.
+
+    Raises:
+        Malformed: the token is incomplete or damaged.
+    """
+    word = _TOKEN.split(text, maxsplit=1)[-1].partition(" --")[0]
+    return read_invitation(word, "main.py place token create")
+
+
+def node_name_of(host_name: str) -> str:
+    """Return the default name of a node: its host name without the domain.
+
+    Raises:
+        Malformed: the host name does not identify a host.
+    """
+    is_address = re.fullmatch(r"[\d.]+", host_name) is not None
+    label = host_name if is_address else host_name.partition(".")[0]
+    name = re.sub(r"[^a-z0-9_-]+", "-", label.lower()).strip("-_")[:MAX_NAME]
+    if name == "localhost" or not is_name(name):
+        raise Malformed(f"the host name {host_name!r} cannot name a node; add --name NAME")
+    return name

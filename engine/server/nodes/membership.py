@@ -1,0 +1,260 @@
+"""A node's stored membership in a swarm: its identity, the cluster configuration and bus access."""
+
+import secrets
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import msgspec
+
+from engine.consensus.bus.nats import BusCredential
+from engine.consensus.bus.nkey import BusKey
+from engine.consensus.bus.remote import Far, Server
+from engine.consensus.cluster import genesis as genesis_file
+from engine.consensus.cluster.epoch_config import claimed_from_afar
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import bytes_in
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.io.toml_files import toml_text
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Signer, Signer
+from engine.core.types import AuthorId
+from engine.server.nodes.join_protocol import (
+    ABOUT,
+    AgentProgress,
+    Found,
+    Hosted,
+    Request,
+    Welcome,
+    signed_request,
+)
+from engine.server.nodes.names import renamed
+from engine.stream.remote import Afar
+from engine.stream.saved_engines import Known
+from engine.stream.wire import Command
+
+__all__ = ["BUS_NEEDS_PERMISSION", "Papers"]
+
+BUS_NEEDS_PERMISSION = "the bus server starts once an operator has allowed it, on the engine's host: main.py place bus {}"
+MAX_BYTES = 64 << 10
+MAX_WELCOME_BYTES = 4 << 20
+
+
+class Papers:
+    """The keys and configuration files in a node's data directory, and the requests that update them."""
+
+    def __init__(self, paths: RunPaths) -> None:
+        """Use the data directory ``paths``, which need not exist yet."""
+        self.paths = paths
+        self._known = paths.root / "place.json"
+
+    def is_there(self) -> bool:
+        """Check whether this machine has joined the swarm or has started to."""
+        return self._known.exists()
+
+    def begin(self, known: Known) -> None:
+        """Store which engine this node belongs to, and create the node's keys."""
+        genesis, root = self.paths.genesis, self.paths.root
+        if genesis.exists() and (former := genesis_file.read(genesis).cluster) != known.cluster:
+            # ``leave`` keeps the old swarm's journal, and a new swarm may have the same name.
+            root.rename(root.with_name(f"{root.name}.{former.hex()[:8]}.{secrets.token_hex(2)}"))
+        self.paths.make()
+        replace_file(self._known, msgspec.json.encode(known), mode=PRIVATE)
+        Ed25519Signer.load_or_create(self._key)
+        BusKey(self._bus_key(known))
+
+    def renew_key(self) -> None:
+        """Replace this node's key, which the swarm has retired."""
+        self._key.unlink(missing_ok=True)
+        Ed25519Signer.load_or_create(self._key)
+
+    @property
+    def has_joined(self) -> bool:
+        """Whether the engine has sent the files without which this node cannot run."""
+        return self.is_there() and self.paths.genesis.exists()
+
+    def find_engine(self, address: str) -> None:
+        """Store a new ``address`` for the engine. The engine must still present the same certificate."""
+        scheme, _, _ = self.known.url.partition("://")
+        known = msgspec.structs.replace(self.known, url=f"{scheme}://{address}")
+        replace_file(self._known, msgspec.json.encode(known), mode=PRIVATE)
+
+    def forget(self) -> None:
+        """Delete the node's keys and its record of the engine."""
+        known = self.known
+        for file in (self._key, self._bus_key(known), self._known):
+            file.unlink(missing_ok=True)
+
+    @property
+    def known(self) -> Known:
+        """The engine's address and certificate, and this node's name.
+
+        Raises:
+            Malformed: This machine has not joined a swarm.
+        """
+        try:
+            data = bytes_in(self._known, MAX_BYTES, "join anew")
+            return msgspec.json.decode(data, type=Known)
+        except (OSError, msgspec.DecodeError) as error:
+            raise Malformed(
+                f"{self._known}: this machine is no place of a swarm: {error}"
+            ) from None
+
+    @property
+    def signer(self) -> Ed25519Signer:
+        """This node's signing key.
+
+        Raises:
+            KeyFileError: The key file cannot be used.
+        """
+        return Ed25519Signer.load(self._key)
+
+    @property
+    def _key(self) -> Path:
+        return self.paths.actuator / "key"
+
+    def _bus_key(self, known: Known) -> Path:
+        return self.paths.bus_credential(known.person).with_suffix(".key")
+
+    @property
+    def serves(self) -> str:
+        """The ``HOST:PORT`` of this node's bus server, or "" if it has none."""
+        try:
+            return self._serves.read_text(encoding="utf-8").strip()
+        except OSError:
+            return ""
+
+    def serve(self, address: str) -> None:
+        """Store ``address`` as the address of this node's bus server. An empty address means no server."""
+        replace_file(self._serves, address + "\n")
+
+    @property
+    def _serves(self) -> Path:
+        return self.paths.bus / "serves"
+
+    async def ask(
+        self,
+        found: Found,
+        now_ms: int,
+        once: Signer | None = None,
+        *,
+        known_epoch: int = -1,
+        hosted: tuple[Hosted, ...] = (),
+        server: Server | None = None,
+        outside: bool = False,
+        token: AuthorId | None = None,
+    ) -> Welcome:
+        """Send a signed request to the engine and return its response.
+
+        Args:
+            found: The services on this node.
+            now_ms: The current time in Unix milliseconds.
+            once: The one-time key, used until this node's own key is in effect.
+            known_epoch: The newest epoch whose configuration this node has.
+            hosted: The agents that run on this node.
+            server: This node's bus server.
+            outside: Whether this node is an external monitor.
+            token: The name of the join token, if ``once`` is a token's key.
+
+        Raises:
+            NotFound: The engine does not respond, or does not know the key.
+            Malformed: The engine rejects the request.
+        """
+        known, own = self.known, self.signer
+        afar = Afar(msgspec.structs.replace(known, person=token or known.person), once or own)
+        bus_key = BusKey(self._bus_key(known)).public
+
+        def make() -> Command:
+            epoch = afar.epoch or 0
+            claim = claimed_from_afar(known.person, known.cluster, epoch, own)
+            request = Request(
+                *(known.cluster, known.person, now_ms, epoch),
+                *(own.public_key, claim, bus_key, found.packed()),
+                *(known_epoch, hosted, server, outside),
+            )
+            return Command(secrets.token_hex(8), signed_request(request, once or own), about=ABOUT)
+
+        reply = await afar.say(make)
+        if not reply.accepted:
+            raise Malformed(reply.reason.removeprefix("refused: "))
+        try:
+            return msgspec.json.decode(reply.reason, type=Welcome)
+        except msgspec.DecodeError as error:
+            raise Malformed(f"{known.url}: no answer for a place: {error}") from None
+
+    async def report(self, progress: AgentProgress) -> None:
+        """Send ``progress`` to the engine. An engine of an older release rejects it, which does no harm.
+
+        Raises:
+            NotFound: the engine does not answer, or does not know the key.
+        """
+        signed = signed_request(progress, self.signer)
+        command = Command(secrets.token_hex(8), signed, about=ABOUT)
+        await Afar(self.known, self.signer).say(lambda: command)
+
+    def take(self, welcome: Welcome) -> None:
+        """Store the configuration from the engine's response.
+
+        Raises:
+            Malformed: The configuration is for a different cluster than the invitation.
+        """
+        known, paths = self.known, self.paths
+        if not paths.genesis.exists():
+            scratch = paths.root / "genesis.new"
+            replace_file(scratch, welcome.genesis)
+            try:
+                if genesis_file.read(scratch).cluster != known.cluster:
+                    raise Malformed(f"{known.url}: the engine gives the papers of another cluster")
+                replace_file(paths.policy, welcome.policy)
+                replace_file(paths.manifest, welcome.fleet)
+                scratch.replace(paths.genesis)
+            finally:
+                scratch.unlink(missing_ok=True)
+        if welcome.charters:
+            replace_file(paths.charters, welcome.charters)
+        self.show_way(known.person, welcome.far)
+        kept = Welcome(
+            taken=welcome.taken,
+            epoch=welcome.epoch,
+            far=welcome.far,
+            hosts=welcome.hosts,
+            word=welcome.word,
+        )
+        replace_file(self._welcome, msgspec.json.encode(kept), mode=PRIVATE)
+
+    def follow_names(self, welcome: Welcome) -> bool:
+        """Rename local services to match the names in use in the fleet. Return whether any changed."""
+        file = self.paths.settings
+        if not file.exists():
+            return False
+        before = toml_text(file)
+        text = renamed(before, self.known.person, welcome.taken)
+        if text != before:
+            replace_file(file, text, mode=PRIVATE)
+        return text != before
+
+    @property
+    def last_welcome(self) -> Welcome:
+        """The engine's last stored response. The node starts from it if the engine is unreachable."""
+        try:
+            data = bytes_in(self._welcome, MAX_WELCOME_BYTES, "join anew")
+            return msgspec.json.decode(data, type=Welcome)
+        except (OSError, Malformed, msgspec.DecodeError):
+            return Welcome()
+
+    @property
+    def _welcome(self) -> Path:
+        return self.paths.bus / "welcome.json"
+
+    def show_way(self, user: str, far: Far) -> None:
+        """Write the bus credential file for ``user``, listing this node's own bus server first."""
+        if not far.servers:
+            return
+        engine, *others = far.urls
+        # Use the host name that already works for the engine, not the one that it advertises.
+        host = urlsplit(self.known.url).netloc.rpartition(":")[0]
+        urls = [f"wss://{host}:{engine.rpartition(':')[2]}", *others]
+        urls.sort(key=lambda it: it != f"wss://{self.serves}")
+        credential = BusCredential(",".join(urls), user, "", far.certificates)
+        file, data = self.paths.bus_credential(user), msgspec.json.encode(credential)
+        if not file.exists() or file.read_bytes() != data:
+            replace_file(file, data, mode=PRIVATE)

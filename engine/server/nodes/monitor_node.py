@@ -1,0 +1,193 @@
+"""Runs a node as an external monitor: its stored settings and its connection to the swarm."""
+
+import asyncio
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+import msgspec
+import structlog
+
+from engine.consensus.bus.nats import NatsBus, reach_bus
+from engine.consensus.client import Submitter
+from engine.consensus.cluster.bootstrap import constitution
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.ledger.epoch_file import read_beginnings, read_charters
+from engine.core.clock import Clock, SystemClock
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import bytes_in
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.paths import RunPaths
+from engine.core.process.instance_lock import stay_alone
+from engine.core.process.logging_setup import log_to_stderr
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import AgentId, AuthorId, Operation
+from engine.server.external_monitor.notifier import read_ways
+from engine.server.external_monitor.process import check_watched, watch_from_outside
+from engine.server.external_monitor.target import Watched
+from engine.server.nodes.join_protocol import Found
+from engine.server.nodes.membership import Papers
+from engine.server.nodes.node_info import publish_node_info
+from engine.server.nodes.permits import Heard
+from engine.stream.link import NotFound
+
+__all__ = ["Watching", "check_watching", "outpost_at", "run_outpost", "watch_there"]
+
+RENEW_EVERY_S = 60.0
+REACH_WITHIN_S = 20.0
+MOST_SAID = 64
+"""Maximum number of reports queued while the swarm is unreachable. The oldest is dropped."""
+MAX_BYTES = 64 << 10
+log = structlog.get_logger()
+
+
+class Watching(msgspec.Struct, frozen=True):
+    """The stored settings of an external monitor."""
+
+    url: str
+    settings: str
+    """Path of the file that configures its notification channels."""
+    host: str = ""
+    also: tuple[str, ...] = ()
+
+
+def watch_there(paths: RunPaths, watching: Watching) -> None:
+    """Save ``watching``, which makes the node at ``paths`` an external monitor."""
+    replace_file(_file(paths), msgspec.json.encode(watching), mode=PRIVATE)
+
+
+def check_watching(watching: Watching) -> None:
+    """Check that an external monitor could start with ``watching``, whose URL may still be empty.
+
+    Raises:
+        Malformed: An option is missing. The message names it.
+    """
+    ways = read_ways(Path(watching.settings))
+    check_watched(Watched("", "", watching.url, Path(), ways, also=watching.also))
+
+
+def outpost_at(paths: RunPaths) -> Watching | None:
+    """Return the external monitor settings of the node at ``paths``, or None for an ordinary node.
+
+    Raises:
+        Malformed: The file is damaged.
+    """
+    try:
+        data = bytes_in(_file(paths), MAX_BYTES, "join anew")
+        return msgspec.json.decode(data, type=Watching)
+    except FileNotFoundError:
+        return None
+    except (OSError, msgspec.DecodeError) as error:
+        raise Malformed(f"{_file(paths)}: {error}; join anew") from None
+
+
+def _file(paths: RunPaths) -> Path:
+    return paths.root / "outside.json"
+
+
+async def run_outpost(paths: RunPaths, watching: Watching) -> None:
+    """Run the external monitor until cancelled, whether or not the swarm is reachable.
+
+    Raises:
+        Malformed: A file is invalid, or no notification channel is configured.
+    """
+    log_to_stderr("outside")
+    await stay_alone(paths.actuator, "place", 0.0)
+    clock = SystemClock()
+    genesis, _, manifest = await constitution(paths)
+    ways = read_ways(Path(watching.settings))
+    watched = Watched(
+        *(manifest.name, manifest.objective.subject, watching.url, paths.root / "outside", ways),
+        host=watching.host,
+        also=watching.also,
+    )
+    check_watched(watched)  # Check first: the engine takes any contact as proof of life.
+    line = _Line(Papers(paths), genesis, clock)
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(line.hold())
+        tasks.create_task(watch_from_outside(watched, line, clock))
+
+
+class _Line:
+    """The monitor's bus connection to the swarm. It implements ``engine.server.external_monitor.target.SwarmLink``."""
+
+    def __init__(self, papers: Papers, genesis: Genesis, clock: Clock) -> None:
+        self._papers = papers
+        self._genesis = genesis
+        self._clock = clock
+        self._heard = Heard(genesis.agent_keys(), genesis.quorum, 0)  # No contact yet.
+        self._is_telling: bool | None = None
+        self._engine_ms = 0
+        self._said: asyncio.Queue[Operation] = asyncio.Queue(MOST_SAID)
+
+    def heard_ms(self) -> int | None:
+        """Return the older of the last contacts with a quorum of agents and with the engine."""
+        return min(self._heard.enough_ms, self._engine_ms) or None
+
+    def is_telling(self) -> bool | None:
+        """Return whether the engine last reported that it is sending notifications about a failure."""
+        return self._is_telling
+
+    def say(self, operation: Operation) -> None:
+        """Queue ``operation`` for submission once the swarm is reachable."""
+        if self._said.full():
+            self._said.get_nowait()
+        self._said.put_nowait(operation)
+
+    def _now_ms(self) -> int:
+        return self._clock.monotonic_ns() // 1_000_000
+
+    def _hear(self, subject: str, _payload: bytes) -> None:
+        self._heard.hear(AgentId(AuthorId(subject.partition(".")[2])), self._now_ms())
+
+    def _hear_trouble(self, _subject: str, payload: bytes) -> None:
+        self._is_telling, self._engine_ms = payload == b"1", self._now_ms()
+
+    async def hold(self) -> None:
+        """Connect to the bus, retrying until that succeeds, and stay connected."""
+        while True:
+            await self._renew()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(REACH_WITHIN_S):
+                    bus = await reach_bus(self._papers.paths, self._papers.known.person)
+                break
+        try:
+            await self._follow(bus)
+        finally:
+            await bus.close()
+
+    async def _follow(self, bus: NatsBus) -> None:
+        await bus.subscribe("head.*", self._hear)
+        await bus.subscribe("trouble.*", self._hear_trouble)
+        papers, verifier = self._papers, Ed25519Verifier()
+        name, charters = papers.known.person, papers.paths.charters
+        submitter = Submitter(bus, papers.signer, name, self._genesis, verifier, self._clock)
+        submitter.charters = partial(read_beginnings, charters)
+        for charter in read_charters(charters, self._genesis, verifier)[1:]:
+            submitter.speak_in(charter)
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(submitter.run())
+            tasks.create_task(self._speak(submitter))
+            tasks.create_task(
+                publish_node_info(bus, self._genesis.cluster, name, papers.signer, {})
+            )
+            while True:
+                await asyncio.sleep(RENEW_EVERY_S)
+                await self._renew()
+                for began in read_beginnings(charters):
+                    submitter.follow(began)
+
+    async def _speak(self, submitter: Submitter) -> None:
+        while True:
+            await submitter.submit([await self._said.get()])
+
+    async def _renew(self) -> None:
+        """Fetch new epochs and the current bus address from the engine."""
+        known = len(read_beginnings(self._papers.paths.charters))
+        try:
+            welcome = await self._papers.ask(
+                Found(), self._clock.unix_ms(), known_epoch=known, outside=True
+            )
+            self._papers.take(welcome)
+        except (NotFound, Malformed, OSError) as error:
+            log.info("engine_not_asked", why=str(error))

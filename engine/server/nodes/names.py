@@ -1,0 +1,67 @@
+"""Keeps service names unique across the nodes of a fleet. No I/O.
+
+A service whose name is taken gets its node's name as a suffix. It gets its original name back when
+that service has moved to this node.
+"""
+
+from collections.abc import Mapping, MutableMapping, MutableSequence
+
+from engine.config.services import internal_name
+from engine.core.io.toml_editing import EditableToml, Row, rename_key, string_like
+from engine.core.types import ServiceName
+
+__all__ = ["renamed", "told_apart"]
+
+_NAMES_SERVICE = ("caller", "callee", "service")
+_BY_SERVICE = ("calls", "health", "host", "resources")
+"""The settings tables whose keys are service names."""
+
+
+def told_apart(name: str, place: str, taken: Mapping[ServiceName, str]) -> str:
+    """Return ``name``, with ``-PLACE`` appended if ``taken`` assigns that name to another node."""
+    return (
+        name if taken.get(ServiceName(internal_name(name)), place) == place else f"{name}-{place}"
+    )
+
+
+def renamed(text: str, place: str, taken: Mapping[ServiceName, str]) -> str:
+    """Return the settings ``text`` of node ``place``, with services renamed to fit the current fleet."""
+    written = [str(it.get("name", "")) for it in EditableToml(text).rows("service")]
+    inside = {internal_name(name) for name in written}
+    for name in written:
+        first = name.removesuffix(f"-{place}")
+        has_moved_here = taken.get(ServiceName(internal_name(first))) == place
+        if first != name and has_moved_here and internal_name(first) not in inside:
+            text = _with(text, name, first)
+        elif (other := told_apart(name, place, taken)) != name:
+            text = _with(text, name, other)
+    return text
+
+
+def _with(text: str, old: str, new: str) -> str:
+    """Return ``text`` with the service ``old`` and all references to it renamed to ``new``."""
+    document = EditableToml(text)
+    for row in document.rows("service"):
+        if row.get("name") == old:
+            row["name"] = string_like(new, row["name"])
+    for section in document.sections:
+        _rename_references(section, old, new)
+    return document.text()
+
+
+def _rename_references(table: Row, old: str, new: str) -> None:
+    for key, value in list(table.items()):
+        if key in _NAMES_SERVICE and value == old:
+            table[key] = string_like(new, value)
+        elif isinstance(value, MutableSequence):
+            for index, item in enumerate(value):
+                if isinstance(item, MutableMapping):
+                    _rename_references(item, old, new)
+                elif key == "calls" and item == old:
+                    value[index] = string_like(new, item)
+        elif isinstance(value, MutableMapping) and key != "resource":
+            # Inside a resource, "service" is the orchestrator's own name for it.
+            if key != "resources":
+                _rename_references(value, old, new)
+            if key in _BY_SERVICE and old in value:
+                rename_key(value, old, new)

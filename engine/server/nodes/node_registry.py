@@ -1,0 +1,239 @@
+"""The engine's view of each node: last contact, version, freeze state, bindings and duplicates. No I/O."""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+
+import msgspec
+
+from engine.consensus.clients import submission_in
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
+from engine.consensus.cluster.genesis import ACTUATOR, Genesis
+from engine.consensus.cluster.node_status import FreezeStatus, NodeInfo, actuator_keys, node_name
+from engine.core.codec import Malformed
+from engine.core.types import AuthorId, Post, ServiceName
+from engine.notify.engine_status import Alarm, Stage, Trouble
+from engine.remediation.resources.bindings import Binding, Kubernetes, LocalBinding
+from engine.server.nodes.duplicates import Duplicates
+from engine.server.nodes.permits import CUT_MS
+from engine.server.nodes.reports import ENGINE
+from engine.stream.state import NodeRole, NodeRow
+
+__all__ = ["NodeRegistry"]
+
+OLD_MONITOR_TIMEOUT_MS = 180_000
+"""Contact timeout for an external monitor of an older release, which reports only once a minute."""
+ROUND_TO_MS = 5_000
+"""Contact times are rounded, so that rows rarely change."""
+NOTIFY_AFTER_MS = 60_000
+"""Time that an operator has to stop the old copy of a moved service before a notification is sent."""
+DIFFERS_AFTER_MS = 5_000
+"""Time after which a node's differing freeze state is reported. Connected nodes agree much sooner."""
+
+
+class NodeRegistry:
+    """The newest status of every node. Callers have checked the signatures."""
+
+    def __init__(self, founding: Manifest, version: str) -> None:
+        """Start with the cluster's first fleet; ``version`` is the engine's."""
+        self._founding = self._fleet = founding
+        self._version = version
+        self._epochs = 0
+        self._posts: dict[AuthorId, Post] = {}
+        self._places: Mapping[AuthorId, str] = {}
+        self._actuators: Collection[AuthorId] = ()
+        self._contact_ms: dict[AuthorId, int] = {}
+        self._freezes: dict[AuthorId, tuple[FreezeStatus, int]] = {}
+        self._infos: dict[AuthorId, NodeInfo] = {}
+        self._bindings: dict[str, Mapping[str, Binding]] = {}
+        """Resource bindings by node. The empty name is the engine's host."""
+        self._agreed_ms: dict[str, int] = {}
+        self._duplicates = Duplicates(founding)
+
+    def follow(self, constitutions: Sequence[Genesis]) -> None:
+        """Apply the configurations of new epochs, and forget nodes that were removed."""
+        for constitution in constitutions[self._epochs :]:
+            amendments = amendments_of(constitution)
+            self._fleet = amendments.fleet_in(self._founding)
+            self._duplicates.follow(self._fleet)
+            self._posts = {name: it.post for name, it in amendments.posts.items() if name != ENGINE}
+            self._places = amendments.places
+            self._actuators = actuator_keys(constitution).keys()
+            for gone in self._contact_ms.keys() - self._posts.keys() - {ACTUATOR}:
+                for known in (self._contact_ms, self._freezes, self._infos):
+                    known.pop(gone, None)
+                self._bindings.pop(gone, None)
+                self._agreed_ms.pop(gone, None)
+        self._epochs = len(constitutions)
+
+    # --- Input ------------------------------------------------------------------------------------
+
+    def contact(self, author: AuthorId, now_ms: int) -> None:
+        """Record that a message has just come from ``author``."""
+        self._contact_ms[author] = now_ms
+
+    def earlier_contact(self, author: AuthorId, at_ms: int) -> None:
+        """Record a contact that may be older than the newest one."""
+        self._contact_ms[author] = max(at_ms, self._contact_ms.get(author, 0))
+
+    def take_freeze(self, status: FreezeStatus, now_ms: int) -> None:
+        """Record an actuator's freeze state."""
+        self.contact(status.author, now_ms)
+        self._freezes[status.author] = status, now_ms
+
+    def take_info(self, info: NodeInfo, now_ms: int) -> None:
+        """Record a node's version and bindings."""
+        self.contact(info.author, now_ms)
+        if info != self._infos.get(info.author) and info.author != ACTUATOR:
+            self._infos[info.author] = info
+            self.take_bindings(self._place(info.author), dict(_decode(info.bindings)))
+
+    def take_bindings(self, node: str, bindings: Mapping[str, Binding]) -> None:
+        """Record how ``node`` controls its services."""
+        self._bindings[node] = bindings
+        self._duplicates.forget_unbound(node, bindings)
+
+    def take_services(self, author: AuthorId, status: FleetStatus, now_ms: int) -> None:
+        """Record what runs on the host of ``author``, including services that belong elsewhere."""
+        node = "" if author == ENGINE else self._place(author)
+        shared = [
+            name
+            for name, binding in self._bindings.get(node, {}).items()
+            if isinstance(binding, Kubernetes) or not isinstance(binding, LocalBinding)
+        ]
+        self._duplicates.observe(node, status, now_ms, shared)
+
+    def _place(self, author: AuthorId) -> str:
+        return self._places.get(author) or author
+
+    # --- Output -----------------------------------------------------------------------------------
+
+    def resources(self) -> dict[str, Binding]:
+        """Return each service's binding on the node that runs it, as far as it is known."""
+        found = dict(self._bindings.get("", {}))
+        for spec in self._fleet.service:
+            if spec.place:
+                found.pop(spec.name, None)
+                if (binding := self._bindings.get(spec.place, {}).get(spec.name)) is not None:
+                    found[spec.name] = binding
+        return found
+
+    def active_freeze(self, now_ms: int) -> FreezeStatus | None:
+        """Return the freeze that actuators hold, which the ledger may not have.
+
+        The engine's actuator adopts every valid freeze, so its state decides while it is known.
+        """
+        fresh = {name: it for name, (it, ms) in self._freezes.items() if now_ms - ms <= CUT_MS}
+        newest = fresh.get(ACTUATOR) or max(
+            fresh.values(), key=lambda it: (it.counter, not it.frozen), default=None
+        )
+        return newest if newest is not None and newest.frozen else None
+
+    def rows(
+        self, now_ms: int, *, frozen: bool, bus_servers: Collection[str]
+    ) -> dict[str, NodeRow]:
+        """Return a row for the engine's host and for each node. ``frozen`` is the fleet's freeze state."""
+        own = NodeRow(
+            ENGINE,
+            NodeRole.ENGINE,
+            reachable=True,
+            last_contact_ms=now_ms // ROUND_TO_MS * ROUND_TO_MS,
+            version=self._version,
+            # Without nodes the actuator publishes nothing, and the ledger has the state.
+            frozen=self._is_frozen(ACTUATOR) if len(self._actuators) > 1 else frozen,
+            bus_server=True,
+            services=self._services(""),
+            duplicates=tuple(it.service for it in self._duplicates.on("")),
+        )
+        others = (self._row(it, now_ms, bus_server=it in bus_servers) for it in sorted(self._posts))
+        return {row.name: row for row in (own, *others)}
+
+    def _row(self, author: AuthorId, now_ms: int, *, bus_server: bool) -> NodeRow:
+        if self._contact_ms.get(author, 0) > now_ms:  # The clock was set back.
+            self._contact_ms[author] = now_ms
+        info, contact_ms = self._infos.get(author), self._contact_ms.get(author, 0)
+        is_monitor, node = self._posts[author] is Post.WATCHER, self._place(author)
+        timeout_ms = OLD_MONITOR_TIMEOUT_MS if is_monitor and info is None else CUT_MS
+        return NodeRow(
+            author,
+            NodeRole.MONITOR if is_monitor else NodeRole.NODE,
+            reachable=bool(contact_ms) and now_ms - contact_ms <= timeout_ms,
+            last_contact_ms=contact_ms // ROUND_TO_MS * ROUND_TO_MS,
+            version=info.version if info is not None else "",
+            frozen=self._is_frozen(author),
+            bus_server=bus_server,
+            services=self._services(node),
+            duplicates=tuple(it.service for it in self._duplicates.on(node)),
+        )
+
+    def _is_frozen(self, author: AuthorId) -> bool | None:
+        return self._freezes[author][0].frozen if author in self._freezes else None
+
+    def _services(self, node: str) -> tuple[str, ...]:
+        return tuple(str(it.name) for it in self._fleet.service if it.place == node)
+
+    def notices(self, rows: Mapping[str, NodeRow], now_ms: int, *, frozen: bool) -> list[str]:
+        """Return console notices about freeze states and duplicate services. ``frozen`` is the fleet's state."""
+        found = []
+        if (freeze := self.active_freeze(now_ms)) is not None:
+            with suppress(Malformed):
+                if (author := submission_in(freeze.freeze).author) in self._actuators:
+                    found.append(f"frozen from node {node_name(author)}; to resume: main.py thaw")
+        for row in rows.values():
+            if row.frozen in (None, frozen) or not row.reachable:
+                self._agreed_ms[row.name] = now_ms
+            elif now_ms - self._agreed_ms.setdefault(row.name, now_ms) > DIFFERS_AFTER_MS:
+                state = "still frozen" if row.frozen else "not frozen"
+                found.append(f"{row.name} is {state}, unlike the fleet; see main.py doctor")
+        return [*found, *(f"{it.title}; {it.do}" for it in self._duplicate_troubles())]
+
+    def troubles(self, now_ms: int) -> tuple[Trouble, ...]:
+        """Return the duplicate services that have run long enough to be notified."""
+        found = self._duplicate_troubles()
+        return tuple(it for it in found if now_ms - it.since_ms >= NOTIFY_AFTER_MS)
+
+    def alarms(self, now_ms: int) -> tuple[Alarm, ...]:
+        """Return the duplicate services that are due for notification, as ``[handover]`` alerts."""
+        return tuple(
+            Alarm(it.key, "handed-over", it.title, service=ServiceName(it.fault), remedy=it.do)
+            for it in self.troubles(now_ms)
+        )
+
+    def _duplicate_troubles(self) -> Iterator[Trouble]:
+        for node in ("", *map(self._place, sorted(self._posts))):
+            for it in self._duplicates.on(node):
+                old, new = it.node or ENGINE, it.moved_to or ENGINE
+                yield Trouble(
+                    f"duplicate-{it.service}-{old}-{it.since_ms}",
+                    f"duplicate {it.service} {old}",
+                    f"{it.service} was moved to {new}, but a second copy runs on {old}",
+                    Stage.PEOPLE,
+                    since_ms=it.since_ms,
+                    is_own=True,
+                    do=f"stop and disable it on {old}",
+                    fault=it.service,
+                )
+
+
+def _decode(bindings: Mapping[str, bytes]) -> Iterator[tuple[str, Binding]]:
+    """Yield the bindings that this release can decode and that are safe to print."""
+    for name, raw in bindings.items():
+        with suppress(msgspec.DecodeError, RecursionError, UnicodeDecodeError):
+            binding: Binding = _BINDING.decode(raw)
+            if _is_printable(msgspec.to_builtins(binding)):
+                yield name, binding
+
+
+def _is_printable(value: object) -> bool:
+    match value:
+        case str():
+            return "".join(value.split("\n")).replace("\t", "").isprintable()
+        case dict():
+            return all(map(_is_printable, [*value, *value.values()]))
+        case list() | tuple():
+            return all(map(_is_printable, value))
+        case _:
+            return True
+
+
+_BINDING = msgspec.json.Decoder(Binding)

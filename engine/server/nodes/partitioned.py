@@ -1,0 +1,132 @@
+"""Restarts services on a node that is cut off from the swarm, within its permits, and reports that later."""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import msgspec
+import structlog
+
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
+from engine.core.clock import Clock
+from engine.core.codec import Malformed, digest_of
+from engine.core.interfaces import ActionKey, Executor, Report
+from engine.core.io.bounded_files import bytes_in
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.types import ActedAlone, OutcomeKind, Repair, RestartService
+from engine.remediation.actuator.actuator import Reporter
+from engine.server.nodes.permits import Heard, due
+
+__all__ = ["Alone", "OneAfterAnother"]
+
+LOOK_EVERY_S = 1.0
+MAX_BYTES = 1 << 20
+MOST_KEPT = 1_000
+"""Maximum number of past actions to store. A permit allows at most 100."""
+MOST_TOLD = 16
+"""Maximum number of actions per report. Older ones were already reported or no longer matter."""
+log = structlog.get_logger()
+
+
+class OneAfterAnother:
+    """An executor that runs one action at a time, shared by certified actions and actions under a permit.
+
+    If both target the same service, the second finds a different process instance and does nothing.
+    """
+
+    def __init__(self, executor: Executor) -> None:
+        """Wrap ``executor``."""
+        self._executor = executor
+        self._busy = asyncio.Lock()
+
+    async def perform(self, key: ActionKey, action: Repair) -> Report:
+        """Perform the action after any running action has finished."""
+        async with self._busy:
+            return await self._executor.perform(key, action)
+
+    async def observe(self, key: ActionKey, action: Repair) -> Report:
+        """Check the outcome of the action, without waiting for running actions."""
+        return await self._executor.observe(key, action)
+
+
+class Alone:
+    """Restarts dead services under their permits while this node is cut off from the swarm."""
+
+    def __init__(
+        self, file: Path, place: str, heard: Heard, executor: Executor, reporter: Reporter
+    ) -> None:
+        """Store the actions taken in ``file``, so that they can be reported to the swarm later."""
+        self._file = file
+        self._place = place
+        self._heard = heard
+        self._executor = executor
+        self._reporter = reporter
+        self._gone: dict[str, int] = {}
+        self._done = list(_read(file))
+        self._untold = asyncio.Event()
+        self.status = FleetStatus(())
+        """The current state of the local services. The caller keeps it up to date."""
+        self.is_dismissed = False
+        """Whether the engine has reported that this node was removed from the swarm."""
+        if self._done:
+            self._untold.set()
+
+    async def run(
+        self, clock: Clock, fleet: Callable[[], Manifest], is_frozen: Callable[[], bool]
+    ) -> None:
+        """Check the services every second until cancelled. ``fleet`` returns the newest verified fleet."""
+        told = asyncio.create_task(self._tell())
+        try:
+            while True:
+                await asyncio.sleep(LOOK_EVERY_S)
+                now_ms = clock.unix_ms()
+                alive = {it.name for it in self.status.services if it.alive}
+                names = (str(it.name) for it in self.status.services if it.name not in alive)
+                self._gone = {name: self._gone.get(name, now_ms) for name in names}
+                if self.is_dismissed or is_frozen():
+                    continue
+                if self._heard.is_cut_off(now_ms):
+                    for action in due(
+                        *(now_ms, fleet(), self._place, self.status, self._gone, self._done)
+                    ):
+                        await self._act(action, now_ms)
+        finally:
+            told.cancel()
+            await asyncio.wait([told])
+
+    async def _act(self, action: RestartService, now_ms: int) -> None:
+        key = ActionKey(digest_of("alone", action.service.encode(), str(now_ms).encode()), 0)
+        log.warning("acts_alone", service=action.service, why="cut off, and permitted by the fleet")
+        deed = ActedAlone(action.service, tag_of(action), now_ms, OutcomeKind.UNKNOWN)
+        # Record the action first, so that it counts against the permit even if this process dies.
+        self._keep([*self._done, deed])
+        try:
+            report = await self._executor.perform(key, action)
+        except OSError as error:
+            log.warning("executor_unreachable", why=str(error))
+        else:
+            self._keep([*self._done[:-1], msgspec.structs.replace(deed, outcome=report.outcome)])
+        # The last known service state may predate the restart.
+        self._gone.pop(action.service, None)
+        self._untold.set()
+
+    def _keep(self, done: list[ActedAlone]) -> None:
+        self._done = done[-MOST_KEPT:]
+        replace_file(self._file, msgspec.json.encode(self._done), mode=PRIVATE)
+
+    async def _tell(self) -> None:
+        """Report the actions once the swarm is reachable. The log ignores repeated reports."""
+        while True:
+            await self._untold.wait()
+            self._untold.clear()
+            await self._reporter.submit(self._done[-MOST_TOLD:])
+
+
+def _read(file: Path) -> Sequence[ActedAlone]:
+    try:
+        return msgspec.json.decode(
+            bytes_in(file, MAX_BYTES, "remove it"), type=tuple[ActedAlone, ...]
+        )
+    except (OSError, Malformed, msgspec.DecodeError):
+        return ()

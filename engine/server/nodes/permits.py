@@ -1,0 +1,83 @@
+"""Decides what a node may do while it is cut off from the swarm. No I/O.
+
+It may do nothing unless the fleet has a permit that names the service, the fix, a rate limit and an
+expiry. No agent is reachable, so the node checks the permit itself.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+
+from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest, Permit, ServiceStatus
+from engine.core.lifecycle import CLEAN, State
+from engine.core.types import ActedAlone, AgentId, RestartService
+
+__all__ = ["CUT_MS", "Heard", "due"]
+
+CUT_MS = 15_000
+"""Time without enough agents after which a node is cut off. A bus server restart takes a tenth of this."""
+GONE_MS = 5_000
+"""Time that a service must be dead before it is restarted, since its orchestrator may be restarting it."""
+
+
+class Heard:
+    """The time of the last message from each agent, used to detect a network partition."""
+
+    def __init__(self, agents: Collection[AgentId], enough: int, now_ms: int) -> None:
+        """Require contact with ``enough`` agents: f + 1 to include a correct one, or a quorum."""
+        self._heard = dict.fromkeys(agents, now_ms)
+        self._enough = enough
+
+    def hear(self, agent: AgentId, now_ms: int) -> None:
+        """Record a message from ``agent``."""
+        if agent in self._heard:
+            self._heard[agent] = now_ms
+
+    @property
+    def enough_ms(self) -> int:
+        """The latest time at which enough agents were in contact."""
+        return sorted(self._heard.values(), reverse=True)[self._enough - 1]
+
+    def is_cut_off(self, now_ms: int) -> bool:
+        """Check whether too few agents have been in contact for longer than ``CUT_MS``."""
+        return now_ms - self.enough_ms > CUT_MS
+
+
+def due(
+    now_ms: int,
+    fleet: Manifest,
+    place: str,
+    status: FleetStatus,
+    gone: Mapping[str, int],
+    done: Sequence[ActedAlone],
+) -> list[RestartService]:
+    """Return the restarts that are needed and permitted on the node ``place`` while it is cut off.
+
+    ``gone`` gives the time since which each service has had no process. ``done`` lists the earlier
+    actions under permits.
+    """
+    permits = {it.service: it for it in fleet.permit if it.repair == "restart-service"}
+    found = []
+    for it in status.services:
+        permit, spec = permits.get(it.name), fleet.spec(it.name)
+        if permit is None or spec is None or spec.place != place or it.generation is None:
+            continue
+        is_gone = now_ms - gone.get(it.name, now_ms) >= GONE_MS
+        if is_gone and _is_missed(it) and _is_left(permit, now_ms, done):
+            found.append(RestartService(it.name, it.generation))
+    return found
+
+
+def _is_missed(status: ServiceStatus) -> bool:
+    """Check whether a service exited unexpectedly and its orchestrator will not restart it."""
+    life = status.life
+    if life is None:
+        return not status.alive and status.exit != CLEAN
+    return life.state is State.DEAD and not life.again and not life.hold
+
+
+def _is_left(permit: Permit, now_ms: int, done: Sequence[ActedAlone]) -> bool:
+    since_ms = now_ms - permit.within_ms
+    times = sum(
+        (it.service, it.repair) == (permit.service, permit.repair) and it.at_ms > since_ms
+        for it in done
+    )
+    return now_ms < permit.until_ms and times < permit.times

@@ -1,0 +1,253 @@
+"""The node process: reports on the local services and executes certified actions on them."""
+
+import asyncio
+import time
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from functools import partial
+
+import structlog
+
+from engine.config.loader import bound_in, settings_of
+from engine.consensus.bus.nats import NatsBus, reach_bus
+from engine.consensus.client import Submitter
+from engine.consensus.cluster.bootstrap import constitution
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
+from engine.consensus.cluster.genesis import Genesis
+from engine.consensus.cluster.policy import Rules
+from engine.consensus.ledger.epoch_file import read_beginnings, read_charters
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.process.instance_lock import stay_alone
+from engine.core.process.logging_setup import log_to_stderr
+from engine.core.process.release import release_running
+from engine.core.process.until import until
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import AgentId, AuthorId
+from engine.remediation.actuator.actuator import Actuator
+from engine.remediation.actuator.freeze_sync import FreezeSync
+from engine.remediation.actuator.journal import Journal
+from engine.remediation.actuator.socket_reply import read_answer
+from engine.remediation.resources.bindings import Kubernetes, on_this_machine
+from engine.server.actuator_process import LogOnceReached, obey_orders
+from engine.server.executors import open_hands
+from engine.server.live_telemetry import Sources
+from engine.server.nodes.hosting import Hosting
+from engine.server.nodes.join_protocol import Found, Hosted
+from engine.server.nodes.membership import Papers
+from engine.server.nodes.node_info import publish_node_info
+from engine.server.nodes.partitioned import Alone, OneAfterAnother
+from engine.server.nodes.permits import Heard
+from engine.server.nodes.reporter import Eyes
+from engine.stream.link import NotFound
+from engine.stream.remote import NotAdmitted
+from engine.telemetry.samples import Observation, StatusSeen
+
+__all__ = ["run_place"]
+
+RENEW_EVERY_S = 30.0
+"""Interval for checking whether an epoch was missed. Announcements on the bus are not repeated."""
+REACH_WITHIN_S = 10.0
+SOON_S = 0.5
+"""Interval for checking whether a hosted agent has made a new claim."""
+log = structlog.get_logger()
+
+
+async def run_place(paths: RunPaths) -> None:
+    """Run the node whose data directory is ``paths`` until cancelled.
+
+    Raises:
+        Malformed: A file is invalid or does not match the digest in the genesis.
+        KeyFileError: The node's key cannot be used.
+    """
+    log_to_stderr("place")
+    release_running()  # Cached now, before an upgrade can replace the files.
+    await stay_alone(paths.actuator, "place", 0.0)
+    papers, founding = Papers(paths), await constitution(paths)
+    charters: Sequence[Genesis] = read_charters(paths.charters, founding[0], Ed25519Verifier())[1:]
+    hosting = Hosting(papers, SystemClock())
+    try:
+        while True:
+            # Start over after each fleet change, since the local services may need other executors.
+            charters = await _look_after(papers, hosting, founding, charters)
+    finally:
+        await hosting.stop()
+
+
+async def _look_after(
+    papers: Papers,
+    hosting: Hosting,
+    founding: tuple[Genesis, Rules, Manifest],
+    charters: Sequence[Genesis],
+) -> Sequence[Genesis]:
+    """Monitor and fix the local services until the fleet changes. Return all epoch configurations."""
+    paths, clock, ordered = papers.paths, SystemClock(), LogOnceReached()
+    place = _place_of(charters[-1] if charters else founding[0], papers.known.person)
+    async with open_hands(paths, clock) as hands:
+        executor = OneAfterAnother(hands)
+        with closing(Journal(paths.actuator / "journal.sqlite")) as journal:
+            actuator = Actuator(
+                *(*founding, Ed25519Verifier(), journal, executor, ordered, clock), place=place
+            )
+            for charter in charters:
+                actuator.begin(charter)
+            actuator.another_fleet.clear()
+            bus = await _reach(papers, hosting)
+            try:
+                heard = Heard(founding[0].agent_keys(), founding[0].f + 1, clock.unix_ms())
+                await bus.subscribe(
+                    "head.*",
+                    lambda subject, _: heard.hear(_agent_in(subject), clock.unix_ms()),
+                )
+                alone = Alone(paths.actuator / "alone.json", place, heard, executor, ordered)
+                await _work(papers, hosting, actuator, ordered, bus, alone)
+            finally:
+                await bus.close()
+    return actuator.constitutions[1:]
+
+
+async def _reach(papers: Papers, hosting: Hosting) -> NatsBus:
+    """Connect to the bus, first asking the engine for its address, which may have changed."""
+    await hosting.follow(papers.last_welcome)
+    while True:
+        try:
+            await _ask(papers, hosting)
+        except (NotFound, Malformed, OSError) as error:
+            log.info("engine_not_asked", why=str(error))
+        try:
+            async with asyncio.timeout(REACH_WITHIN_S):
+                return await reach_bus(papers.paths, papers.known.person)
+        except TimeoutError:
+            log.warning("bus_not_reached", at=papers.last_welcome.far.urls)
+
+
+async def _ask(papers: Papers, hosting: Hosting) -> tuple[Hosted, ...]:
+    """Fetch and apply the node's configuration. Return the hosted agents that were reported.
+
+    Raises:
+        NotFound: The engine does not respond, or no longer knows this node.
+        Malformed: The engine's response cannot be used.
+    """
+    hosted = hosting.hosted
+    # Count the epochs in the file. One learnt over the bus is only in memory, and both ``freeze``
+    # and a restart without the engine depend on the file.
+    epoch = len(read_beginnings(papers.paths.charters))
+    welcome = await papers.ask(
+        *(Found(), SystemClock().unix_ms()),
+        known_epoch=epoch,
+        hosted=hosted,
+        server=hosting.server,
+    )
+    papers.take(welcome)
+    await hosting.follow(welcome)
+    return hosted
+
+
+def _place_of(charter: Genesis, name: AuthorId) -> str:
+    return amendments_of(charter).places.get(name, name)
+
+
+def _agent_in(subject: str) -> AgentId:
+    return AgentId(AuthorId(subject.partition(".")[2]))
+
+
+async def _work(
+    papers: Papers,
+    hosting: Hosting,
+    actuator: Actuator,
+    ordered: LogOnceReached,
+    bus: NatsBus,
+    alone: Alone,
+) -> None:
+    """Publish local telemetry, and execute the certificates that arrive over the bus."""
+    paths, name, signer, clock = papers.paths, papers.known.person, papers.signer, SystemClock()
+    settings, genesis = settings_of(paths), actuator.constitutions[0]
+    actuator.bound = bound_in(settings)
+    submitter = Submitter(bus, signer, name, genesis, Ed25519Verifier(), clock)
+    submitter.charters = partial(read_beginnings, paths.charters)
+    for charter in actuator.constitutions[1:]:
+        submitter.speak_in(charter)
+    submitter.on_charter = lambda began: actuator.begin(began.charter)
+    ordered.reached_by(submitter)
+    news, eyes = asyncio.Event(), Eyes(genesis.cluster, name, signer, clock)
+    await bus.subscribe("freeze.*", lambda _, raw: _hear(actuator, raw))
+    await bus.subscribe("news.*", lambda _, __: news.set())
+    sync = FreezeSync(actuator, name, signer, Ed25519Verifier(), bus)
+    sync.on_missed_unfreeze = news.set
+    resources = settings.resources if settings is not None else {}
+    work = [
+        eyes.run(bus),
+        _renew(papers, hosting, actuator, submitter, news, alone),
+        publish_node_info(bus, genesis.cluster, name, signer, resources),
+    ]
+    if settings is not None:
+
+        def see(seen: Observation) -> None:
+            eyes.see(seen)
+            if isinstance(seen, StatusSeen):
+                stay = (it for it in seen.status.services if it.name in staying)
+                alone.status = FleetStatus(tuple(stay))
+
+        # Exclude Kubernetes services, whose pods may already have been started on another machine.
+        here = on_this_machine(settings.resources).items()
+        staying = {name for name, bound in here if not isinstance(bound, Kubernetes)}
+        work.append(alone.run(clock, lambda: actuator.fleet, lambda: actuator.is_frozen))
+        sources = Sources(
+            *(settings, paths, 0, "place", see, clock),
+            manifest=actuator.fleet,
+            remember=eyes.remember,
+            agents=1,
+            answered=paths.engine / "answered",
+        )
+        work.append(sources.run())
+    async with asyncio.TaskGroup() as tasks:
+        working = [tasks.create_task(it) for it in work]
+        await until(actuator.retired, obey_orders(actuator, bus, submitter, sync))
+        for task in working:
+            task.cancel()
+
+
+def _hear(actuator: Actuator, raw: bytes) -> None:
+    """Pass a freeze or unfreeze command to the actuator, which logs whether it is valid."""
+    actuator.freeze_or_thaw(raw)
+
+
+async def _renew(
+    papers: Papers,
+    hosting: Hosting,
+    actuator: Actuator,
+    submitter: Submitter,
+    news: asyncio.Event,
+    alone: Alone,
+) -> None:
+    """Fetch the node's configuration periodically, and whenever the engine announces a change.
+
+    This is how the node learns of epochs and freezes that it missed while it was cut off.
+    """
+    obeyed = b""
+    while True:
+        try:
+            told = await _ask(papers, hosting)
+            alone.is_dismissed = False
+            if papers.follow_names(papers.last_welcome):
+                actuator.another_fleet.set()
+            for began in read_beginnings(papers.paths.charters):
+                submitter.follow(began)
+            word = papers.last_welcome.word
+            # A refused command is tried again: a clock or a missing epoch may be the reason.
+            if word not in (b"", obeyed) and not read_answer(actuator.catch_up(word)).refused:
+                obeyed = word
+        except (NotFound, Malformed, OSError) as error:
+            # A removed node also gets no messages from agents, but its permits must not apply.
+            alone.is_dismissed = isinstance(error, NotAdmitted) or alone.is_dismissed
+            log.info("engine_not_asked", why=str(error))
+            told = hosting.hosted
+        due_s = time.monotonic() + RENEW_EVERY_S
+        # A hosted agent signs a new claim in each epoch, and the engine needs it at once.
+        while time.monotonic() < due_s and hosting.hosted == told and not news.is_set():
+            with suppress(TimeoutError):
+                async with asyncio.timeout(SOON_S if told or hosting.hosted else RENEW_EVERY_S):
+                    await news.wait()
+        news.clear()

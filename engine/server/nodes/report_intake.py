@@ -1,0 +1,115 @@
+"""Receives the nodes' telemetry reports from the bus, in agents and in the engine."""
+
+from collections.abc import Callable, Sequence
+
+import structlog
+
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.consensus.cluster.genesis import Genesis
+from engine.core.clock import Clock
+from engine.core.codec import Malformed
+from engine.core.interfaces import Bus
+from engine.core.signing import Verifier
+from engine.core.types import AuthorId
+from engine.notify.engine_status import Away
+from engine.server.nodes.absences import Absences
+from engine.server.nodes.reports import ENGINE, Clocks, read_report, statuses_in, told
+from engine.telemetry.records import Point, Span
+from engine.telemetry.samples import Observation, StatusSeen
+from engine.telemetry.source_register import Source, SourceRegister
+
+__all__ = ["ReportIntake"]
+
+EVERY_MS = 1_000
+"""A healthy node sends a report at this interval."""
+log = structlog.get_logger()
+
+
+class ReportIntake:
+    """Verifies each node's reports and forwards what they say about that node's own services."""
+
+    def __init__(
+        self,
+        law: Callable[[], tuple[Genesis, Manifest]],
+        verifier: Verifier,
+        clock: Clock,
+        see: Callable[[Observation], None],
+        remember: Callable[[Point | Span], None],
+        register: SourceRegister | None = None,
+        listener: AuthorId = ENGINE,
+    ) -> None:
+        """Create the intake for the receiver ``listener``.
+
+        ``law`` returns the effective configuration, which determines who may report on which services.
+        """
+        self._law = law
+        self._verifier = verifier
+        self._clock = clock
+        self._see = see
+        self._remember = remember
+        self._register = register
+        self._listener = listener
+        self._sources: dict[AuthorId, Source] = {}
+        self._dropped: dict[AuthorId, int] = {}
+        self._clocks = Clocks()
+        self.absences = Absences()
+        self.on_report: Callable[[AuthorId, Sequence[StatusSeen]], None] | None = None
+        """Called for each valid report with its unfiltered service states."""
+        self._refused = ""
+
+    async def listen(self, bus: Bus) -> None:
+        """Subscribe to the reports on ``bus``."""
+        await bus.subscribe("seen.*", self._heard)
+
+    def await_all(self) -> None:
+        """Add every node to the source register, so that a silent node is noticed."""
+        if self._register is None:
+            return
+        amendments = amendments_of(self._law()[0])
+        # Skip the engine's own reporting key, which belongs to no node.
+        for name in amendments.places.keys() & amendments.posts.keys() - self._sources.keys():
+            self._sources[name] = self._register.add(f"place {name}", EVERY_MS)
+
+    def silent(self) -> tuple[Away, ...]:
+        """Return the nodes that have been silent for long enough to notify people."""
+        constitution, fleet = self._law()
+        amendments = amendments_of(constitution)
+        hands = {it: amendments.places.get(it, "") for it in amendments.posts}
+        return tuple(self.absences.silent(fleet, hands, self._clock.unix_ms()))
+
+    def forget_all(self) -> None:
+        """Forget the registered sources, after the source register has been cleared."""
+        self._sources.clear()
+
+    def _heard(self, _subject: str, payload: bytes) -> None:
+        constitution, fleet = self._law()
+        now_ms = self._clock.unix_ms()
+        try:
+            report = read_report(payload, constitution, self._verifier)
+            if not self._clocks.is_new(report):
+                return
+            if report.author == ENGINE and self._listener not in amendments_of(constitution).places:
+                return  # Processes on the engine's host observe it directly.
+            behind_ms = self._clocks.behind_ms(report, now_ms)
+            seen, records = told(report, constitution, fleet, behind_ms)
+        except Malformed as error:
+            if str(error) != self._refused:
+                self._refused = str(error)
+                log.warning("report_refused", why=self._refused)
+            return
+        for it in seen:
+            self._see(it)
+        for record in records:
+            self._remember(record)
+        self.absences.hear(report.author, now_ms)
+        if self.on_report is not None:
+            self.on_report(report.author, statuses_in(report))
+        self.await_all()
+        source = self._sources.get(report.author)
+        if source is not None:
+            source.spoke(now_ms, len(seen))
+            lost = report.dropped - self._dropped.get(report.author, 0)
+            self._dropped[report.author] = report.dropped
+            if lost > 0:
+                source.drop(now_ms, lost, "more was seen there than can be told")

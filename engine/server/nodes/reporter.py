@@ -1,0 +1,84 @@
+"""Publishes a node's telemetry to the swarm: every second, and at once after a new observation."""
+
+import asyncio
+from collections import deque
+from collections.abc import Iterator
+
+from engine.core.clock import Clock
+from engine.core.codec import MAX_FRAME_BYTES
+from engine.core.interfaces import Bus
+from engine.core.signing import Signer
+from engine.core.types import AuthorId, Digest
+from engine.server.nodes.reports import MOST_SEEN, Report, in_frames, signed_report
+from engine.telemetry.records import Point, Span
+from engine.telemetry.samples import Observation
+
+__all__ = ["Eyes"]
+
+EVERY_S = 1.0
+TOGETHER_S = 0.05
+"""Observations that arrive within this time are sent in the same report."""
+
+
+class Eyes:
+    """Buffers and publishes a node's telemetry. On overflow the oldest items are dropped and counted."""
+
+    def __init__(self, cluster: Digest, author: AuthorId, signer: Signer, clock: Clock) -> None:
+        """Sign reports as ``author``, with the key in ``signer``."""
+        self._cluster = cluster
+        self._author = author
+        self._signer = signer
+        self._clock = clock
+        self._seen: deque[Observation] = deque(maxlen=MOST_SEEN)
+        self._records: deque[Point | Span] = deque(maxlen=MOST_SEEN)
+        self._dropped = 0
+        self._said_ms = 0
+        self._news = asyncio.Event()
+
+    def see(self, seen: Observation) -> None:
+        """Queue one observation and trigger a report."""
+        self._dropped += len(self._seen) == MOST_SEEN
+        self._seen.append(seen)
+        self._news.set()
+
+    def remember(self, record: Point | Span) -> None:
+        """Queue one metric sample or span for the next report."""
+        self._dropped += len(self._records) == MOST_SEEN
+        self._records.append(record)
+
+    async def run(self, bus: Bus) -> None:
+        """Publish reports until cancelled, including empty ones as a heartbeat."""
+        while True:
+            try:
+                async with asyncio.timeout(EVERY_S):
+                    await self._news.wait()
+                await asyncio.sleep(TOGETHER_S)
+            except TimeoutError:
+                pass
+            self._news.clear()
+            seen, records = [*self._seen], [*self._records]
+            self._seen.clear()
+            self._records.clear()
+            for report in self._reports(seen, records):
+                await bus.publish(f"seen.{self._author}", report)
+
+    def _reports(self, seen: list[Observation], records: list[Point | Span]) -> Iterator[bytes]:
+        """Yield the signed reports for the data, split so that each fits the frame size limit."""
+        # Keep report times increasing, even if the clock was set back.
+        self._said_ms = max(self._said_ms + 1, self._clock.unix_ms())
+        report = Report(
+            self._cluster,
+            self._author,
+            self._said_ms,
+            in_frames(seen),
+            tuple(it for it in records if isinstance(it, Point)),
+            tuple(it for it in records if isinstance(it, Span)),
+            self._dropped,
+        )
+        raw = signed_report(report, self._signer)
+        if len(raw) <= MAX_FRAME_BYTES or len(seen) + len(records) < 2:
+            yield raw
+            return
+        half, middle = (len(seen) + 1) // 2, len(records) // 2
+        yield from self._reports(seen[:half], records[:middle])
+        yield from self._reports(seen[half:], records[middle:])

@@ -1,0 +1,228 @@
+"""The signed telemetry reports that nodes send, and how receivers validate them. No I/O.
+
+A node's report is accepted only for the services on that node. Its clock need not be synchronised,
+because each receiver converts the times to its own clock.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Annotated
+
+import msgspec
+
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
+from engine.consensus.cluster.genesis import Genesis
+from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
+from engine.core.signing import Domain, Signer, Verifier
+from engine.core.types import AuthorId, Digest, Signed
+from engine.telemetry.records import Point, Span
+from engine.telemetry.samples import (
+    AlertSeen,
+    HealthSeen,
+    LevelSeen,
+    LinkSeen,
+    LogSeen,
+    Observation,
+    Relayed,
+    ServiceSeen,
+    StatusSeen,
+)
+
+__all__ = [
+    "ENGINE",
+    "MOST_SEEN",
+    "Clocks",
+    "Report",
+    "in_frames",
+    "read_report",
+    "signed_report",
+    "statuses_in",
+    "without_moved",
+]
+
+ENGINE = AuthorId("engine")
+"""The author ID under which the engine signs reports about its own host, which is not a node."""
+KINDS: tuple[type[Observation], ...] = (
+    LinkSeen,
+    ServiceSeen,
+    HealthSeen,
+    StatusSeen,
+    LogSeen,
+    AlertSeen,
+    LevelSeen,
+    Relayed,
+)
+"""The observation types, indexed by their number on the wire. Only append to this tuple."""
+MOST_SEEN = 4_096
+"""Maximum number of observations, of samples, and of spans in one report."""
+JUMP_MS = 2_000
+"""If a node's clock offset grows by more than this, its clock is assumed to have been set."""
+_NUMBER: dict[type[Observation], int] = {kind: number for number, kind in enumerate(KINDS)}
+_readers: tuple[Callable[[bytes], Observation], ...] = tuple(
+    msgspec.msgpack.Decoder(kind).decode for kind in KINDS
+)
+
+
+class Report(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """The telemetry that a node has collected since its last report."""
+
+    cluster: Digest
+    author: AuthorId
+    said_ms: int
+    """The time of the report by the node's clock. It increases strictly."""
+    seen: Annotated[tuple[tuple[int, bytes], ...], msgspec.Meta(max_length=MOST_SEEN)] = ()
+    points: Annotated[tuple[Point, ...], msgspec.Meta(max_length=MOST_SEEN)] = ()
+    spans: Annotated[tuple[Span, ...], msgspec.Meta(max_length=MOST_SEEN)] = ()
+    dropped: int = 0
+    """Number of items dropped because of overflow since the node started."""
+
+
+def in_frames(seen: Iterable[Observation]) -> tuple[tuple[int, bytes], ...]:
+    """Encode observations for a report, leaving out types that are only of local use."""
+    return tuple((_NUMBER[type(it)], encode(it)) for it in seen if type(it) in _NUMBER)
+
+
+def signed_report(report: Report, signer: Signer) -> bytes:
+    """Sign ``report`` and return the encoded ``Signed`` envelope."""
+    payload = encode(report)
+    return encode(Signed(payload, signer.sign(Domain.REPORT, payload)))
+
+
+def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> Report:
+    """Decode the report in ``raw`` and check that a node of this cluster has signed it.
+
+    Raises:
+        Malformed: The report is invalid. The message gives the reason.
+    """
+    if len(raw) > MAX_FRAME_BYTES:
+        raise Malformed(f"a report of {len(raw)} bytes")
+    signed = decode(raw, Signed)
+    try:
+        report = msgspec.msgpack.decode(signed.payload, type=Report)
+    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
+        raise Malformed(f"no report: {error}") from None
+    post = amendments_of(constitution).posts.get(report.author)
+    if post is None or report.cluster != constitution.cluster:
+        raise Malformed(f"{report.author[:64]!r} is no place of this cluster")
+    if not verifier.verify(post.public_key, Domain.REPORT, signed.payload, signed.signature):
+        raise Malformed("the signature does not verify")
+    return report
+
+
+class Clocks:
+    """Estimates how far each node's clock is behind the receiver's, and rejects replayed reports."""
+
+    def __init__(self) -> None:
+        self._behind: dict[AuthorId, int] = {}
+        self._said: dict[AuthorId, int] = {}
+
+    def is_new(self, report: Report) -> bool:
+        """Check whether ``report`` is later than its author's previous one, and record its time if so."""
+        if report.said_ms <= self._said.get(report.author, 0):
+            return False
+        self._said[report.author] = report.said_ms
+        return True
+
+    def behind_ms(self, report: Report, now_ms: int) -> int:
+        """Return the offset to add to the times in ``report``, which arrived at ``now_ms``.
+
+        The smallest observed difference is the best estimate, because network delay only adds to it.
+        """
+        behind = now_ms - report.said_ms
+        known = self._behind.get(report.author, behind)
+        if behind < known or behind > known + JUMP_MS:
+            known = behind
+        self._behind[report.author] = known
+        return known
+
+
+def told(
+    report: Report, constitution: Genesis, fleet: Manifest, behind_ms: int
+) -> tuple[list[Observation], list[Point | Span]]:
+    """Return the observations, samples and spans in ``report`` for the services on its author's node.
+
+    Raises:
+        Malformed: An observation cannot be decoded.
+    """
+    place = amendments_of(constitution).places.get(report.author, "")
+    is_known = place or report.author == ENGINE
+    here = {str(it.name) for it in fleet.service if is_known and it.place == place}
+    reported = list(_observations(report.seen))
+    # Clamp future times, which would make all other sources' data look out of date.
+    seen = [
+        moved
+        for it in reported
+        if (moved := _of_here(it, here, min(it.at_ms, report.said_ms) + behind_ms)) is not None
+    ]
+    # A caller's data about a remote callee reaches all agents from one source, so mark it as
+    # relayed.
+    seen += [
+        Relayed(it.at_ms, it.caller, it.callee)
+        for it in seen
+        if isinstance(it, LinkSeen) and it.callee not in here
+    ]
+    if report.author == ENGINE:
+        # This mark names no service. Without it, the engine's metrics and spans would count as
+        # first-hand even if they were sent with the shared token.
+        seen += [
+            Relayed(min(it.at_ms, report.said_ms) + behind_ms, "", "")
+            for it in reported
+            if isinstance(it, Relayed) and not it.callee
+        ]
+    records: tuple[Point | Span, ...] = (*report.points, *report.spans)
+    return seen, [*_records(records, here, report.said_ms / 1_000, behind_ms / 1_000)]
+
+
+def statuses_in(report: Report) -> list[StatusSeen]:
+    """Return the service states in ``report``, including those of services that belong to other nodes.
+
+    Raises:
+        Malformed: one of them cannot be read.
+    """
+    frames = [frame for frame in report.seen if frame[0] == _NUMBER[StatusSeen]]
+    return [it for it in _observations(frames) if isinstance(it, StatusSeen)]
+
+
+def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation:
+    """Return ``seen`` without the state of services that belong to nodes other than ``place``.
+
+    The stopped old copy of a moved service would otherwise make the service look dead.
+    """
+    if not isinstance(seen, StatusSeen):
+        return seen
+    away = {it.name for it in fleet.service if it.place != place}
+    if not away:
+        return seen
+    left = tuple(it for it in seen.status.services if it.name not in away)
+    return StatusSeen(seen.at_ms, FleetStatus(left))
+
+
+def _observations(frames: Sequence[tuple[int, bytes]]) -> Iterator[Observation]:
+    for number, data in frames:
+        if 0 <= number < len(KINDS):  # Skip types added by later releases.
+            try:
+                yield _readers[number](data)
+            except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
+                raise Malformed(f"no observation: {error}") from None
+
+
+def _of_here(seen: Observation, here: set[str], at_ms: int) -> Observation | None:
+    match seen:
+        case StatusSeen():
+            services = tuple(it for it in seen.status.services if it.name in here)
+            return StatusSeen(at_ms, FleetStatus(services)) if services else None
+        case LinkSeen() | Relayed():
+            is_here = seen.callee in here or seen.caller in here
+        case ServiceSeen() | HealthSeen() | LogSeen() | AlertSeen() | LevelSeen():
+            is_here = seen.service in here
+        case _:
+            is_here = False
+    return msgspec.structs.replace(seen, at_ms=at_ms) if is_here else None
+
+
+def _records(
+    records: Iterable[Point | Span], here: set[str], said_s: float, behind_s: float
+) -> Iterator[Point | Span]:
+    for it in records:
+        if it.service in here:
+            yield msgspec.structs.replace(it, t=min(it.t, said_s) + behind_s)

@@ -1,0 +1,247 @@
+"""Verifies commands from UI clients and routes them to the log, the deployer or the drills.
+
+The engine cannot issue commands itself. It has no operator key, and forwards only what an operator
+has signed.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+import structlog
+
+from engine.consensus.cluster import first_operator
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.next_epoch import AGAIN
+from engine.consensus.ledger.replay import Replay
+from engine.core.clock import Clock
+from engine.core.codec import Malformed, decode
+from engine.core.interfaces import Bus
+from engine.core.paths import RunPaths
+from engine.core.signing import Domain, Verifier
+from engine.core.types import (
+    Accepted,
+    Approved,
+    AuthorId,
+    Duty,
+    Frozen,
+    NodeJoined,
+    Refused,
+    Signed,
+    Submission,
+    Thawed,
+    UndoRequested,
+)
+from engine.remediation.actuator import freeze_socket
+from engine.remediation.actuator.socket_reply import Answer, read_answer, refusal
+from engine.server.nodes import join_protocol as joining
+from engine.stream import deploy_commands as deploying
+from engine.stream import drill_commands as drilling
+from engine.stream.deploy_commands import Deployer
+from engine.stream.direct_commands import OrderIntake
+from engine.stream.drill_commands import Drills
+from engine.stream.wire import READING, WISH, Command, Reply
+
+MAX_RELAYS = 20
+"""Maximum number of operator commands being submitted to the log at once."""
+RELAY_TRIES = 20
+RELAY_EVERY_S = 0.5
+
+Knock = Callable[[bytes], Awaitable[str]]
+"""A function that sends an operator's signed command to the actuator and returns the reply."""
+
+log = structlog.get_logger()
+
+
+class BackChannel:
+    """Verifies and routes the commands that UI clients send."""
+
+    def __init__(
+        self,
+        paths: RunPaths,
+        replay: Replay,
+        verifier: Verifier,
+        bus: Bus,
+        clock: Clock,
+        deployer: Deployer | None,
+        drills: Drills | None,
+        knock: Knock | None = None,
+    ) -> None:
+        """Handle commands for the cluster that ``replay`` follows. ``knock`` sends a freeze to the actuator."""
+        self._knock = knock or partial(freeze_socket.knock, paths.freeze_socket)
+        self._replay = replay
+        self._verifier = verifier
+        self._bus = bus
+        self._clock = clock
+        self._deployer = deployer
+        self._drills = drills
+        self._orders = OrderIntake(replay.council.genesis, verifier)
+        self._relays: set[asyncio.Task[None]] = set()
+        self.grant: Callable[[bytes], str] = lambda _: refusal("this engine grants no wishes")
+        """Handles a signed operator request, as the engine's local socket does."""
+        self.read: Callable[[bytes], Awaitable[Answer]] | None = None
+        """Handles an operator's request to run a read-only command on this host."""
+        self.join: Callable[[bytes], Answer] | None = None
+        """Handles requests from nodes, including those that are joining."""
+        self.enrol_first: Callable[[bytes], Answer] | None = None
+        """Handles the enrolment of the first operator of a deployment that has none."""
+
+    def close(self) -> None:
+        """Cancel the submissions that are still in progress."""
+        for relay in self._relays:
+            relay.cancel()
+
+    async def take(self, command: Command) -> Reply:
+        """Route one command. A signed submission goes to the log, and a freeze also to the actuator."""
+        if command.about == deploying.ABOUT:
+            return await self._deploy(command)
+        if command.about == drilling.ABOUT:
+            return await self._drill(command)
+        if command.about == WISH:
+            answer = read_answer(self.grant(command.payload))
+            return Reply(command.id, accepted=not answer.refused, reason=answer.words)
+        enrol = {joining.ABOUT: self.join, first_operator.ABOUT: self.enrol_first}.get(
+            command.about
+        )
+        if enrol is not None:
+            answer = enrol(command.payload)
+            return Reply(command.id, accepted=not answer.refused, reason=answer.words)
+        if command.about == READING and self.read is not None:
+            answer = await self.read(command.payload)
+            return Reply(command.id, accepted=not answer.refused, reason=answer.words)
+        try:
+            signed = decode(command.payload, Signed)
+            submission = decode(signed.payload, Submission)
+        except Malformed as error:
+            return Reply(command.id, accepted=False, reason=str(error))
+        # The agents verify it too, but a client with only a token must not be able to flood them.
+        key = self._key_for(submission)
+        if key is None or not self._verifier.verify(
+            key, Domain.SUBMISSION, signed.payload, signed.signature
+        ):
+            return Reply(command.id, accepted=False, reason="not signed by an operator")
+        if why := self._why_no_guest(submission):
+            return Reply(command.id, accepted=False, reason=why)
+        if not _saw_what_it_names(command, submission):
+            return Reply(command.id, accepted=False, reason="it names another plan than was shown")
+        if any(isinstance(operation, Frozen | Thawed) for operation in submission.operations):
+            answer = await self._ask_actuator(submission, command.payload)
+            # Actuators on other nodes receive it too, and verify the signature themselves.
+            await self._bus.publish("freeze.engine", command.payload)
+            if answer.refused:
+                return Reply(command.id, accepted=False, reason=answer.words)
+        why = self.bring_in(submission, command.payload)
+        return Reply(command.id, accepted=not why, reason=why)
+
+    def _key_for(self, submission: Submission) -> bytes | None:
+        """Return the key that must have signed ``submission``.
+
+        It is an operator's key, or the key of an invitation or join token for the one operation
+        that it allows.
+        """
+        constitution, author = self._replay.council.genesis, submission.author
+        match submission.operations:
+            case (Accepted(),):
+                invited = amendments_of(constitution).invitations.get(author)
+                return invited.public_key if invited is not None else None
+            case (NodeJoined(),):
+                token = amendments_of(constitution).join_tokens.get(author)
+                if token is None or self._clock.unix_ms() >= token.until_ms:
+                    return None
+                return token.public_key
+            case _:
+                return constitution.operators.get(author)
+
+    def _why_no_guest(self, submission: Submission) -> str:
+        """Return why an invitee's or a node's new key would be rejected, or "" if it would not.
+
+        The state machine would ignore the operation without giving the client a reason.
+        """
+        match submission.operations:
+            case (Accepted() | NodeJoined() as accepted,):
+                changes = self._replay.council.changes
+                return changes.objection(
+                    self._replay.council.sequence_number + 1,
+                    submission.author,
+                    submission.epoch,
+                    accepted,
+                )
+            case _:
+                return ""
+
+    async def _ask_actuator(self, submission: Submission, payload: bytes) -> Answer:
+        """Send a freeze or unfreeze to the actuator and return its reply.
+
+        If the actuator is unreachable, a freeze is still submitted to the agents, so that they
+        certify nothing new.
+        """
+        try:
+            return read_answer(await self._knock(payload))
+        except (OSError, TimeoutError):
+            stops = any(isinstance(operation, Frozen) for operation in submission.operations)
+            told = stops and not self.bring_in(submission, payload)
+            why = "the actuator does not answer" + ("; the agents are told to stop" if told else "")
+            return Answer(refusal(why), refused=True)
+
+    def bring_in(self, submission: Submission, payload: bytes) -> str:
+        """Start submitting an operator's signed submission to the log. Return "" or the reason for refusal."""
+        epoch = self._replay.council.genesis.epoch
+        if submission.epoch != epoch:
+            return f"signed for epoch {submission.epoch}, it is epoch {epoch} now: {AGAIN}"
+        if len(self._relays) >= MAX_RELAYS:
+            return "too many commands are on their way"
+        task = asyncio.create_task(self._relay(submission, payload))
+        self._relays.add(task)
+        task.add_done_callback(self._relays.discard)
+        return ""
+
+    async def _deploy(self, command: Command) -> Reply:
+        """Pass an operator's signed command to the deployer."""
+        if self._deployer is None:
+            return Reply(command.id, accepted=False, reason="this engine cannot deploy")
+        self._orders.follow(self._replay.council.genesis)
+        try:
+            order = self._orders.take(command.payload, command.seen, self._clock.unix_ms())
+            self._require_governing(order.author)
+        except Malformed as error:
+            return Reply(command.id, accepted=False, reason=str(error))
+        reason = await self._deployer.order(order)
+        return Reply(command.id, accepted=not reason, reason=reason)
+
+    async def _drill(self, command: Command) -> Reply:
+        """Pass an operator's signed command to the drills. It never enters the log, which the agents read."""
+        if self._drills is None:
+            return Reply(command.id, accepted=False, reason="this engine knows of no drills")
+        self._orders.follow(self._replay.council.genesis)
+        try:
+            order = self._orders.take_drill(command.payload, self._clock.unix_ms())
+            self._require_governing(order.author)
+        except Malformed as error:
+            return Reply(command.id, accepted=False, reason=str(error))
+        reason = await self._drills.order(order)
+        return Reply(command.id, accepted=not reason, reason=reason)
+
+    def _require_governing(self, author: AuthorId) -> None:
+        if not self._replay.council.law.lets(author, Duty.GOVERN):
+            raise Malformed("it takes another duty than this operator has")
+
+    async def _relay(self, submission: Submission, payload: bytes) -> None:
+        # The bus has subjects only for the bootstrap operators. Agents check only the signature.
+        known = self._replay.council.constitutions[0].operators
+        user = submission.author if submission.author in known else next(iter(known))
+        for _ in range(RELAY_TRIES):
+            if self._replay.holds(submission.author, submission.counter):
+                return
+            await self._bus.publish(f"submit.{user}", payload)
+            await asyncio.sleep(RELAY_EVERY_S)
+        log.error("command_not_ordered", author=submission.author, counter=submission.counter)
+
+
+def _saw_what_it_names(command: Command, submission: Submission) -> bool:
+    """Check that a command about a plan refers to exactly the plan that the operator was shown."""
+    plans = {
+        operation.plan.hex()
+        for operation in submission.operations
+        if isinstance(operation, Approved | Refused | UndoRequested)
+    }
+    return not plans or plans == {command.seen}

@@ -1,0 +1,9 @@
+"""Re-exports the paging API under the module name of earlier releases.
+
+``engine.incidents.views.alarms`` defines the alarms, and ``engine.notify`` delivers them.
+"""
+
+from engine.incidents.views.alarms import DEAD_MAN_MS, Alarm, DeadMan, handed_over, violated
+from engine.notify.handover import HandOver
+
+__all__ = ["DEAD_MAN_MS", "Alarm", "DeadMan", "HandOver", "handed_over", "violated"]

@@ -1,0 +1,81 @@
+"""Finds the user's matching runbook for the displayed incident, once there is a suspect."""
+
+import asyncio
+import sqlite3
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.consensus.state_machine import Council
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.incidents.runbooks.instance_search import RunLibrary, runbooks_of
+from engine.stream.past_incidents import PastIncident
+from engine.stream.state import IncidentRow, ScreenState
+
+LOOK_EVERY_S = 0.5
+
+
+class RunbookNaming:
+    """Searches the runbooks in a worker thread, because a directory with thousands of them is slow."""
+
+    def __init__(self, paths: RunPaths, council: Council) -> None:
+        """Search the configured runbook directory for the incidents of ``council``."""
+        self._folder = runbooks_of(paths.root)
+        self._ledger = paths.engine_ledger
+        self._council = council
+        self._wanted: PastIncident | None = None
+        self._named: tuple[PastIncident, str] | None = None
+        self.notices: tuple[str, ...] = ()
+        """UI notices about problems with the runbook directory."""
+
+    def shown(self, state: ScreenState) -> ScreenState:
+        """Return ``state`` with the runbook for its incident, once the search has found one."""
+        if self._folder is None or state.incident is None:
+            return state
+        self._wanted = self._sought(state.incident)
+        text = self._named[1] if self._named and self._named[0] == self._wanted else ""
+        return replace(state, incident=replace(state.incident, runbook=text))
+
+    def _sought(self, row: IncidentRow) -> PastIncident | None:
+        incident = next((it for it in self._council.incidents.values() if it.key == row.key), None)
+        diagnosis = incident.last_diagnosis if incident is not None else None
+        if diagnosis is None or not diagnosis.hypotheses:
+            return None
+        best = diagnosis.hypotheses[0]
+        words = tuple(it.template for it in best.evidence if it.template)
+        return PastIncident(
+            row.key, row.title, "", 0, service=best.service, kind=best.kind, words=words
+        )
+
+    async def run(self) -> None:
+        """Index the runbook directory, then search it for each displayed incident until cancelled."""
+        if self._folder is None:
+            return
+        await asyncio.to_thread(self._look_up, self._folder, None)
+        while True:
+            wanted = self._wanted
+            if wanted is not None and (self._named is None or self._named[0] != wanted):
+                self._named = wanted, await asyncio.to_thread(self._look_up, self._folder, wanted)
+            await asyncio.sleep(LOOK_EVERY_S)
+
+    def _look_up(self, folder: Path, incident: PastIncident | None) -> str:
+        try:
+            text = self._found(folder, incident)
+        except Malformed as error:
+            self.notices = (str(error),)
+        except (OSError, sqlite3.Error) as error:
+            # A failed runbook search must not stop the engine.
+            self.notices = (f"{folder}: runbooks cannot be searched: {error}",)
+        else:
+            self.notices = ()
+            return text
+        return ""
+
+    def _found(self, folder: Path, incident: PastIncident | None) -> str:
+        library = RunLibrary(self._ledger, folder)
+        try:
+            found = library.runbook_for(incident) if incident is not None else None
+            return f"{found.title} ({library.place_of(found)})" if found is not None else ""
+        finally:
+            library.close()

@@ -1,0 +1,226 @@
+"""Starts an instance: launches the child processes, bootstraps the cluster and runs the engine."""
+
+import os
+import sys
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import ExitStack
+from functools import partial
+from types import MappingProxyType
+from typing import NamedTuple
+
+import structlog
+
+from engine.config.loader import settings_of
+from engine.consensus.bus import server
+from engine.consensus.bus.nats import reach_bus, show_bus_key
+from engine.consensus.cluster import bootstrap as founding
+from engine.consensus.cluster.agent_generations import in_office
+from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.consensus.cluster.genesis import ACTUATOR, Genesis
+from engine.consensus.ledger.sqlite import open_ledger
+from engine.core.clock import SystemClock
+from engine.core.net.access import Listen
+from engine.core.paths import RunPaths
+from engine.core.process.fork_server import ForkServer
+from engine.core.process.instance_lock import stay_alone
+from engine.core.process.logging_setup import log_to_stderr
+from engine.core.process.supervisor import (
+    Child,
+    ProcessState,
+    Supervisor,
+    write_states,
+)
+from engine.core.signing import Ed25519Verifier
+from engine.core.types import AuthorId
+from engine.llm.credentials import key_kept_from_others
+from engine.llm.settings import Models, read_models, with_deployed, write_models
+from engine.notify.process import write_orders
+from engine.notify.secrets import kept_from_others
+from engine.remediation.actuator.freeze_tcp import knock_far
+from engine.server.agent_replacement import MAIN, agent_children
+from engine.server.engine import Engine
+from engine.server.nodes.bus_access import BUS
+from engine.server.nodes.enrolment import hosted_anywhere
+from engine.server.notifier_client import orders_of
+from engine.stream.deploy_commands import Deployer
+from engine.stream.drill_commands import Drills
+
+__all__ = ["OPERATOR", "Abroad", "run_engine"]
+
+OPERATOR = AuthorId("operator")
+log = structlog.get_logger()
+
+ENGINE = "engine"
+"""The engine's user name on the bus."""
+
+
+class Abroad(NamedTuple):
+    """The parts of a multi-machine swarm that are not on the engine's host."""
+
+    servers: tuple[str, ...]
+    """The URLs of the bus servers."""
+    actuator: tuple[str, int]
+    """The actuator's host and port."""
+    operators: Mapping[AuthorId, bytes] = MappingProxyType({})
+    """The public keys of the bootstrap operators. If it is empty, the engine creates an operator key.
+
+    In that case, operators named at a later start can enrol (``engine.server.first_operator``).
+    """
+
+
+def _bus_child(paths: RunPaths, size: int) -> Child:
+    """Return the child process definition for the engine's own bus server."""
+    if taken := server.leave_taken_port(paths):
+        log.warning("bus_door_is_taken", at=taken, mend="end what listens there")
+    prepared = server.prepare(paths, [agent for agent, _ in founding.swarm_of(size)])
+    return Child(BUS, list(prepared.argv), paths.bus / "nats.err")
+
+
+def swarm_children(
+    paths: RunPaths, size: int, elsewhere: Collection[AuthorId] = ()
+) -> Sequence[Child]:
+    """Return the child processes for the agents, except those in ``elsewhere`` or active on a node."""
+    agents, now = [agent for agent, _ in founding.swarm_of(size)], _last_constitution(paths)
+    # A node may have been assigned an agent that it never started.
+    hosted = hosted_anywhere(paths) if now is not None else ()
+    away = [it for it, which in hosted if now is not None and in_office(paths, it, now) == which]
+    return agent_children(paths, agents, now, {*elsewhere, *away})
+
+
+def actuator_child(paths: RunPaths) -> Child:
+    """Return the child process definition for the actuator."""
+    argv = [sys.executable, str(MAIN), "actuator", "--run-dir", str(paths.root)]
+    return Child("actuator", argv, paths.actuator / "actuator.err")
+
+
+def teller_child(paths: RunPaths, environment: Mapping[str, str] | None) -> Child:
+    """Return the child process definition for the notifier. ``environment`` holds its secrets, if any."""
+    argv = [sys.executable, str(MAIN), "teller", "--run-dir", str(paths.root)]
+    if paths.apart is not None:
+        argv += ["--private-dir", str(paths.apart)]
+    # The notifier outlives the engine, so that it can report that the engine was killed.
+    return Child("teller", argv, paths.teller / "teller.err", environment, outlives=True)
+
+
+def scribe_child(paths: RunPaths, key: Mapping[str, str]) -> Child:
+    """Return the child process definition for the LLM worker, the only one with ``key`` in its environment."""
+    argv = [sys.executable, str(MAIN), "scribe", "--run-dir", str(paths.root)]
+    if paths.apart is not None:
+        argv += ["--private-dir", str(paths.apart)]
+    environment = {**os.environ, **key} if key else None
+    return Child("scribe", argv, paths.scribe / "scribe.err", environment)
+
+
+def models_of(paths: RunPaths) -> Models | None:
+    """Return the LLM settings of the instance at ``paths``, or None if no LLM is configured.
+
+    Raises:
+        Malformed: The settings are invalid.
+    """
+    settings = settings_of(paths)
+    return settings.models if settings is not None else read_models(paths.models)
+
+
+def _last_constitution(paths: RunPaths) -> Genesis | None:
+    """Return the epoch configuration at the end of the engine's ledger, or None if there is no ledger."""
+    if not paths.engine_ledger.exists():
+        return None
+    # This is the ledger's first use at startup. With a gap, it ends before the gap until the
+    # follower fills it.
+    store = open_ledger(paths.engine_ledger, detach_after_gap=True)
+    try:
+        return store.epochs.constitution
+    finally:
+        store.close()
+
+
+async def run_engine(
+    paths: RunPaths,
+    size: int,
+    elsewhere: Collection[AuthorId] = (),
+    listen: Listen | None = None,
+    deployer: Deployer | None = None,
+    drills: Drills | None = None,
+    abroad: Abroad | None = None,
+) -> None:
+    """Run the engine of the instance at ``paths`` until cancelled.
+
+    The agents in ``elsewhere``, and the actuator if it is listed there, are supervised externally.
+    With ``abroad``, the bus and the actuator are external too.
+
+    Raises:
+        Malformed: A file in the data directory is invalid or does not match the digest in the genesis.
+    """
+    log_to_stderr("engine")
+    clock = SystemClock()
+
+    def changed(states: list[ProcessState]) -> None:
+        try:
+            write_states(states, paths.processes)
+        except OSError as error:
+            # This file is only for users and drills, so a full disk must not block any process.
+            log.warning("states_not_written", why=str(error))
+
+    forks = ForkServer("engine.cli.agent", "engine.server.agent_process", "engine.cli.actuator")
+    supervisor = Supervisor(clock, changed, forks)
+    orders, models = orders_of(paths), models_of(paths)
+    hidden = ExitStack()
+    if abroad is not None:
+        await stay_alone(paths.engine, "engine", founding.wait_s(paths))
+        show_bus_key(paths, ENGINE)
+    try:
+        models_key = hidden.enter_context(key_kept_from_others(models))
+        environment = hidden.enter_context(kept_from_others())
+        if abroad is None:
+            supervisor.add(_bus_child(paths, size))
+            if ACTUATOR not in elsewhere:
+                supervisor.add(actuator_child(paths))
+        for child in swarm_children(paths, size, elsewhere):
+            supervisor.add(child)
+        if orders is not None:
+            write_orders(paths, orders)
+            supervisor.add(teller_child(paths, environment))
+        # A socket left by a killed LLM worker would make clients wait for it.
+        paths.scribe_socket.unlink(missing_ok=True)
+        if models is not None:
+            write_models(paths, with_deployed(models, os.environ))
+            supervisor.add(scribe_child(paths, models_key))
+        if not paths.genesis.exists():
+            manifest = read_manifest(paths.manifest)
+            operators = abroad.operators if abroad is not None else {}
+            for name, key in operators.items():
+                founding.publish_half(paths, name, key)
+            await founding.found(
+                paths,
+                manifest.name,
+                size,
+                [*operators] or [OPERATOR],
+                with_probe=not paths.settings.exists(),
+            )
+        constitution = await founding.constitution(paths)
+        knock = None
+        if abroad is not None:
+            key, verifier = constitution[0].actuator, Ed25519Verifier()
+            knock = partial(knock_far, abroad.actuator, public_key=key, verifier=verifier)
+        bus = await reach_bus(paths, ENGINE, abroad.servers if abroad is not None else ())
+        listen = listen or Listen()
+        try:
+            await Engine(
+                paths,
+                constitution,
+                bus,
+                supervisor,
+                clock,
+                listen,
+                deployer,
+                drills,
+                knock,
+                has_teller=orders is not None,
+                named_operators=abroad.operators if abroad is not None else None,
+            ).run()
+        finally:
+            await bus.close()
+    finally:
+        await supervisor.stop()
+        forks.close()
+        hidden.close()

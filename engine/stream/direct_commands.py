@@ -1,0 +1,81 @@
+"""Verification of the operator commands that bypass the consensus log (deployments and drills).
+
+A command must be signed by an operator for this cluster, and is valid for one minute. To prevent
+replays, its counter must be higher than that of its author's previous command.
+"""
+
+from typing import TypeVar
+
+from engine.consensus.cluster.genesis import Genesis
+from engine.core.codec import Malformed, decode
+from engine.core.signing import Domain, Verifier
+from engine.core.types import AuthorId, Signed
+from engine.stream.deploy_commands import DeployOrder, DeployVerb
+from engine.stream.drill_commands import DrillOrder
+
+__all__ = ["HOLDS_MS", "OrderIntake"]
+
+HOLDS_MS = 60_000
+"""Lifetime of a command. An older one is assumed to have been delayed on purpose."""
+
+AnOrder = TypeVar("AnOrder", DeployOrder, DrillOrder)
+
+
+class OrderIntake:
+    """Verifier that accepts each command only once, and only from an operator of this cluster."""
+
+    def __init__(self, genesis: Genesis, verifier: Verifier) -> None:
+        self._genesis = genesis
+        self._verifier = verifier
+        self._last: dict[AuthorId, int] = {}
+
+    def follow(self, constitution: Genesis) -> None:
+        """Use the operator keys in the epoch configuration ``constitution`` from now on."""
+        self._genesis = constitution
+
+    def take(self, payload: bytes, seen: str, now_ms: int) -> DeployOrder:
+        """Verify and return the deployment command in ``payload``.
+
+        Args:
+            payload: An encoded ``Signed``.
+            seen: The digest of the plan that the client reports as displayed.
+            now_ms: The current time in Unix milliseconds.
+
+        Raises:
+            Malformed: The command is invalid, not signed by an operator, for another cluster,
+                expired, replayed, or for a plan other than the displayed one.
+        """
+        order = self._checked(payload, DeployOrder, Domain.DEPLOYMENT, now_ms)
+        if order.verb is DeployVerb.APPROVE and (not order.plan or order.plan != seen):
+            raise Malformed("it names another plan than was shown")
+        self._last[order.author] = order.counter
+        return order
+
+    def take_drill(self, payload: bytes, now_ms: int) -> DrillOrder:
+        """Verify and return the drill command in ``payload``, an encoded ``Signed``.
+
+        Raises:
+            Malformed: The command is invalid, not signed by an operator, for another cluster,
+                expired at the Unix time ``now_ms``, or replayed.
+        """
+        order = self._checked(payload, DrillOrder, Domain.DRILL, now_ms)
+        self._last[order.author] = order.counter
+        return order
+
+    def _checked(self, payload: bytes, kind: type[AnOrder], domain: Domain, now_ms: int) -> AnOrder:
+        signed = decode(payload, Signed)
+        order = decode(signed.payload, kind)
+        key = self._genesis.operators.get(order.author)
+        if key is None or not self._verifier.verify(key, domain, signed.payload, signed.signature):
+            raise Malformed("not signed by an operator")
+        if order.cluster != self._genesis.cluster:
+            raise Malformed("signed for another cluster")
+        if not now_ms <= order.not_after_ms <= now_ms + 2 * HOLDS_MS:
+            raise Malformed("too old, or the clocks of screen and engine differ by a minute")
+        if order.counter <= self._last.get(order.author, 0):
+            raise Malformed("it came before")
+        return order
+
+
+OrderDesk = OrderIntake
+"""Its former name."""

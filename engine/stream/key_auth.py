@@ -1,0 +1,115 @@
+"""Key-based authentication: a client signs its name and the time, and sends no secret. No I/O.
+
+The consensus log defines which keys are valid, so no tokens have to be issued or revoked here.
+Revoking a key in the log also ends its access to the stream. A one-time key is admitted too, but
+only to register the user's own key in its place.
+"""
+
+import base64
+import binascii
+from collections.abc import Callable
+
+import msgspec
+
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.genesis import Genesis
+from engine.core.codec import Malformed, decode, encode
+from engine.core.net.access import MAX_TOKEN, Grant, Scope
+from engine.core.signing import Domain, Signer, Verifier
+from engine.core.types import AuthorId, Digest, Signed
+
+__all__ = ["CountsNot", "Keyed", "admitted", "is_signed", "key_of", "signed_token"]
+
+BEGINS = "k1."
+KEY_COUNTS_NOT = "this key does not count here, or no more"
+SIGNED_ELSEWHERE = "signed for another cluster"
+FRESH_MS = 60_000
+"""Maximum age of a signed token, so that an intercepted token cannot be reused later."""
+
+
+def nobody(_name: str) -> bytes:
+    """Return an empty key. This is the default lookup, for when no machine is expected to join."""
+    return b""
+
+
+class Caller(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """The data that a client signs to authenticate."""
+
+    cluster: Digest
+    name: AuthorId
+    at_ms: int
+    """The signing time by the client's clock, in Unix milliseconds."""
+
+
+class CountsNot(Malformed):
+    """The key does not belong to anyone who may connect."""
+
+
+class Keyed(Grant, frozen=True):
+    """A grant based on a client's own key. It is valid as long as the log lists that key."""
+
+    public_key: bytes = b""
+
+
+def signed_token(name: AuthorId, cluster: Digest, signer: Signer, now_ms: int) -> str:
+    """Return a short-lived token that authenticates ``name`` with a signature."""
+    payload = encode(Caller(cluster, name, now_ms))
+    signed = encode(Signed(payload, signer.sign(Domain.STREAM, payload)))
+    return BEGINS + base64.urlsafe_b64encode(signed).rstrip(b"=").decode()
+
+
+def is_signed(shown: str) -> bool:
+    """Check whether the token ``shown`` is a client's own signature rather than an issued token."""
+    return shown.startswith(BEGINS)
+
+
+def admitted(
+    shown: str,
+    constitution: Genesis,
+    verifier: Verifier,
+    now_ms: int,
+    awaited: Callable[[str], bytes] = nobody,
+) -> Keyed:
+    """Verify the signed token ``shown`` against the epoch configuration, and return its grant.
+
+    ``awaited`` looks up the one-time keys of machines that are expected to join.
+
+    Raises:
+        CountsNot: The key is unknown or was revoked.
+        Malformed: The token is invalid, for another cluster or not fresh. Details are given only to
+            holders of a valid key.
+    """
+    if len(shown) > MAX_TOKEN:
+        raise Malformed("this is no signature of a person")
+    text = shown.removeprefix(BEGINS)
+    try:
+        raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
+    except (binascii.Error, ValueError):
+        raise Malformed("this is no signature of a person") from None
+    signed = decode(raw, Signed)
+    caller = decode(signed.payload, Caller)
+    key, scope = key_of(caller.name, constitution, awaited)
+    if not key or not verifier.verify(key, Domain.STREAM, signed.payload, signed.signature):
+        raise CountsNot(KEY_COUNTS_NOT)
+    if caller.cluster != constitution.cluster:
+        raise Malformed(SIGNED_ELSEWHERE)
+    if abs(now_ms - caller.at_ms) > FRESH_MS:
+        apart_s = abs(now_ms - caller.at_ms) // 1_000
+        raise Malformed(f"the clocks of your machine and the engine's differ by {apart_s} s")
+    return Keyed(scope, caller.name, public_key=key)
+
+
+def key_of(
+    name: str, constitution: Genesis, awaited: Callable[[str], bytes] = nobody
+) -> tuple[bytes, Scope]:
+    """Return the public key and scope of the user or node ``name``. The key is empty if unknown."""
+    author = AuthorId(name)
+    if author in constitution.operators:
+        return constitution.operators[author], Scope.OPERATOR
+    amendments = amendments_of(constitution)
+    known = (
+        amendments.invitations.get(author)
+        or amendments.posts.get(author)
+        or amendments.join_tokens.get(author)
+    )
+    return (known.public_key if known is not None else awaited(name), Scope.GUEST)

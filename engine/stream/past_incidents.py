@@ -1,0 +1,117 @@
+"""Summaries of past incidents for lists, and the filter for searching them. No I/O."""
+
+from collections.abc import Sequence
+from typing import Protocol
+
+import msgspec
+
+from engine.core.types import FaultKind
+from engine.stream.recording import Progress, Recording
+from engine.stream.state import Row
+
+NOTHING_DONE = "the swarm did nothing"
+"""Text shown if no fix is recorded. It names the swarm, as people may have acted without a note."""
+
+
+class PastIncident(Row, frozen=True):
+    """Summary of one incident in a ledger. The incident may still be open."""
+
+    key: str
+    title: str
+    """A short description of the problem."""
+    status: str
+    opened_ms: int
+    """Time of the first agent's report, in Unix milliseconds."""
+    closed_ms: int = 0
+    """Time at which the incident was closed, or 0 while it is open."""
+    service: str = ""
+    """The suspected root-cause service, or an empty string if none was found."""
+    kind: str = ""
+    """The suspected kind of fault."""
+    services: tuple[str, ...] = ()
+    """All services involved in the incident."""
+    repair: str = ""
+    """Description of the action taken, or an empty string if there was none."""
+    words: tuple[str, ...] = ()
+    """Operators' notes, and the log lines that were evidence against the suspected service."""
+    told: str = ""
+    """The problem according to the service's log, if that is more specific than ``kind``."""
+    noted: str = ""
+    """The most recent note by an operator."""
+    is_sure: bool = False
+    """Whether the cause is certain enough to be stated as a fact."""
+    times_observed: bool = False
+    """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
+
+    @property
+    def done(self) -> str:
+        """Description of the action taken or, if none is recorded, the latest operator note."""
+        return self.repair or (f"people wrote: “{self.noted}”" if self.noted else NOTHING_DONE)
+
+    @property
+    def is_vague(self) -> bool:
+        """Whether the incident names no cause beyond failing requests."""
+        return not self.service or self.kind == FaultKind.ERRORS
+
+    @property
+    def number(self) -> str:
+        """The incident's number, which is the unique part of its key."""
+        return self.key.rpartition("#")[2]
+
+
+class Wanted(msgspec.Struct, frozen=True):
+    """Search criteria for past incidents. An incident must match all of them."""
+
+    words: tuple[str, ...] = ()
+    """Search terms, each of which must occur in the incident. Case is ignored."""
+    service: str = ""
+    kind: str = ""
+    since_ms: int = 0
+    """Match only incidents that were open at this time or were opened later."""
+
+    def fits(self, it: PastIncident) -> bool:
+        """Check whether the incident ``it`` matches all criteria."""
+        if self.service and self.service not in it.services:
+            return False
+        if self.kind and self.kind != it.kind:
+            return False
+        if it.closed_ms and it.closed_ms < self.since_ms:
+            return False
+        if not self.words:
+            return True
+        said = "\n".join(
+            (it.key, it.title, it.status, it.kind, it.repair, *it.services, *it.words)
+        ).casefold()
+        return all(word.casefold() in said for word in self.words)
+
+
+class PastIncidents(Protocol):
+    """Read access to a ledger's incidents for UI clients. Each call reads files and may take seconds."""
+
+    def all(self, progress: Progress) -> Sequence[PastIncident]:
+        """Return all incidents, newest first.
+
+        Raises:
+            Malformed: The ledger is unusable. The message names the file and the fix.
+        """
+        ...
+
+    def replay(self, key: str) -> Recording:
+        """Return a recording of the displayed states during the incident ``key``.
+
+        Raises:
+            Malformed: The ledger is unusable.
+        """
+        ...
+
+    def story(self, key: str, width: int) -> str:
+        """Return the incident's postmortem as plain text, wrapped to ``width``.
+
+        Raises:
+            Malformed: The ledger is unusable.
+        """
+        ...
+
+    def close(self) -> None:
+        """Close the ledger's files."""
+        ...

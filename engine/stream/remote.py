@@ -1,0 +1,170 @@
+"""Client access to an engine on another machine, authenticated with the operator's own key."""
+
+import asyncio
+import random
+import re
+from collections.abc import Callable
+
+import msgspec
+from websockets.exceptions import ConnectionClosed, InvalidHandshake, InvalidStatus, InvalidURI
+
+from engine.core.clock import Clock, SystemClock
+from engine.core.codec import Malformed
+from engine.core.signing import Domain, KeyFileError, Signer
+from engine.stream.commands import Operator
+from engine.stream.connection import LinkEvent, Received
+from engine.stream.key_auth import signed_token
+from engine.stream.link import Link, NotFound, Target, Wish, connected, said_plainly
+from engine.stream.local_instances import live_runs
+from engine.stream.saved_engines import Engines, Known
+from engine.stream.wire import JSON, Command, Hello, Reply, decode_from_server, encode_message
+
+__all__ = ["Afar", "NotAdmitted", "afar_named"]
+
+_OBEYED = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]|\r(?!\n)")
+"""Terminal control characters. They are removed from replies, because a remote engine is untrusted."""
+ANSWER_S = 15.0
+"""Timeout for a reply. The engine may first query its actuator, which takes up to five seconds."""
+
+
+class NotAdmitted(NotFound):
+    """The engine is reachable but does not accept this key."""
+
+
+class Afar:
+    """An engine on another machine. The local counterpart is ``engine.stream.local_instances.Place``."""
+
+    def __init__(
+        self,
+        known: Known,
+        signer: Signer,
+        clock: Clock | None = None,
+        look: Callable[[], tuple[Known, Signer]] | None = None,
+    ) -> None:
+        """Set up access to the engine ``known`` with the operator's key ``signer``.
+
+        If given, ``look`` reloads both before each connection, because the operator may have
+        accepted a new invitation in the meantime.
+        """
+        self.known = known
+        self.signer = signer
+        self._look = look
+        self._clock = clock or SystemClock()
+        self.epoch: int | None = None
+        """The cluster's epoch, as last reported by the engine. Commands signed for another have no effect."""
+
+    def target(self) -> Target:
+        """Return the engine's address and a newly signed token.
+
+        Raises:
+            NotFound: The operator's key for this engine is missing or unusable.
+        """
+        if self._look is not None:
+            self.known, self.signer = self._look()
+        known = self.known
+        token = signed_token(known.person, known.cluster, self.signer, self._clock.unix_ms())
+        return Target(known.url, token, pinned=known.certificate)
+
+    def operator(self) -> Operator:
+        """Return the operator identity that signs commands for this engine."""
+        return Operator(self.known.person, _Newest(self), self.known.cluster, self._epoch_now)
+
+    def _epoch_now(self) -> int:
+        if self.epoch is None:
+            raise NotFound("the engine has not said yet how things stand; try again")
+        return self.epoch
+
+    def link(self, on_event: Callable[[LinkEvent], None], wish: Wish | None = None) -> Link:
+        """Create a reconnecting client that passes this engine's events to ``on_event``."""
+
+        def take(event: LinkEvent) -> None:
+            if isinstance(event, Received) and (swarm := event.snapshot.state.swarm) is not None:
+                self.epoch = swarm.epoch
+            on_event(event)
+
+        return Link(self.target, take, self._clock, random.Random(), wish)
+
+    async def say(self, make: Callable[[], Command], within_s: float = ANSWER_S) -> Reply:
+        """Connect, send the command that ``make`` returns, and return the engine's reply.
+
+        Raises:
+            NotAdmitted: The engine rejected the key. The message gives the reason.
+            NotFound: The engine is unreachable or did not reply.
+        """
+        try:
+            async with asyncio.timeout(within_s), connected(self.target(), JSON) as connection:
+                hello = decode_from_server(await connection.recv())
+                if isinstance(hello, Hello):
+                    self.epoch = hello.cluster_epoch
+                await connection.send(encode_message(make()), text=True)
+                while True:
+                    answer = decode_from_server(await connection.recv())
+                    if isinstance(answer, Reply):
+                        return msgspec.structs.replace(
+                            answer, reason=_OBEYED.sub(" ", answer.reason)
+                        )
+        except InvalidStatus as error:
+            if error.response.status_code != 401:
+                raise NotFound(f"{self.known.url}: {said_plainly(error)}") from None
+            raise NotAdmitted(
+                f"{self.known.url}: your key does not count there, or no more; who may is told by "
+                "main.py operator list on that machine"
+            ) from None
+        except (OSError, InvalidHandshake, InvalidURI, ConnectionClosed, Malformed) as error:
+            raise NotFound(f"{self.known.url}: {said_plainly(error)}") from None
+
+
+class _Newest:
+    """Signer that always uses the operator's current key, even if it changed after the UI started."""
+
+    def __init__(self, afar: Afar) -> None:
+        self._afar = afar
+
+    @property
+    def public_key(self) -> bytes:
+        return self._afar.signer.public_key
+
+    def sign(self, domain: Domain, payload: bytes) -> bytes:
+        return self._afar.signer.sign(domain, payload)
+
+
+def afar_named(
+    connect: str, *, is_here: bool = False, engines: Engines | None = None
+) -> Afar | None:
+    """Return the saved remote engine that ``connect`` selects, or None for a local instance.
+
+    Args:
+        connect: The engine's name or address, or both (``prod@ws://127.0.0.1:8700``) to override
+            the saved address. If empty, the newest saved engine is used, unless a local instance is
+            running.
+        is_here: Whether the user selected a local instance or supplied a token for an address.
+        engines: The saved engines.
+
+    Raises:
+        NotFound: No saved engine has this name, or its key is unusable.
+    """
+    if is_here:
+        return None
+    engines = engines or Engines()
+    try:
+        name, _, url = connect.partition("@")
+        if "://" in name:
+            found = [it for it in engines.names() if engines.read(it).url == connect.rstrip("/")]
+            if not found:
+                return None
+            name, url = found[0], ""
+        elif not name:
+            if live_runs() or not engines.names():
+                return None
+            name = engines.names()[0]
+    except Malformed as error:
+        raise NotFound(str(error)) from None
+
+    def look() -> tuple[Known, Signer]:
+        try:
+            known = engines.read(name)
+            return msgspec.structs.replace(known, url=url or known.url), engines.signer(name)
+        except (Malformed, KeyFileError) as error:
+            raise NotFound(str(error)) from None
+
+    return Afar(*look(), look=look)

@@ -1,0 +1,40 @@
+"""The interface between a sliding window and its anomaly detector. No I/O."""
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple, Protocol
+
+from engine.core.types import SignalKind
+from engine.telemetry.records import LogRecord, Point, Span
+
+
+class StandingSign(NamedTuple):
+    """An ongoing deviation of a service from its baseline."""
+
+    service: str
+    kind: SignalKind
+    metric: str
+    """The metric that deviates, or empty if the anomaly is in requests or logs."""
+    likelihood: float
+    """Probability that the anomaly is a real fault, not chance or normal occasional behaviour."""
+    since_s: float
+    """Estimated start time of the anomaly."""
+
+
+class SignDetector(Protocol):
+    """An anomaly detector for a window. It gets records unless it subscribes to the window's history."""
+
+    def take(self, record: Point | LogRecord | Span, times: int = 1) -> None:
+        """Ingest one record. ``times`` is a log line's repeat count."""
+        ...
+
+    def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
+        """Switch to monitoring these services and calls."""
+        ...
+
+    def standing(self, now_s: float) -> Sequence[StandingSign]:
+        """Return the active anomalies, most likely first."""
+        ...
+
+
+Watch = SignDetector
+"""Its former name."""

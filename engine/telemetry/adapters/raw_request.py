@@ -1,0 +1,136 @@
+"""A raw ingest request and its parsing. No I/O.
+
+A request stays compressed and unparsed until it is needed. It can therefore be copied to every
+agent, and each agent parses and validates it independently.
+"""
+
+import zlib
+
+import msgspec
+
+from engine.core.codec import Malformed
+from engine.core.io.bounded_json import TooMuch
+from engine.telemetry.adapters import alertmanager, otlp
+from engine.telemetry.records import Batch, LogRecord
+from engine.telemetry.service_names import ServiceNames
+
+MAX_BODY_BYTES = 4 << 20
+"""Maximum size of a request body before decompression."""
+MAX_UNPACKED_BYTES = 16 << 20
+"""Maximum size of a request body after decompression. Protects against compression bombs."""
+USUAL_PARTS = 256
+"""Allowance of parts per record (see ``otlp.most_parts_in``). A span with 30 attributes has 160."""
+USUAL_BYTES = 8_192
+PARTS_A_RECORD = 32
+"""Number of extra parts that take as long to parse as one record."""
+GZIP_WINDOW = 16 + zlib.MAX_WBITS
+ALERTS = "/alertmanager"
+SIGNALS = {f"/v1/{signal}": signal for signal in otlp.Signal}
+PATHS = (*SIGNALS, ALERTS)
+"""The URL paths of the ingest endpoint."""
+WINDOWS = {"identity": 0, "gzip": GZIP_WINDOW, "deflate": zlib.MAX_WBITS}
+"""The ``zlib`` window setting for each Content-Encoding. 0 means uncompressed."""
+
+
+class TurnedAway(Exception):
+    """An ingest request was rejected. Carries the HTTP status and a message for the sender."""
+
+    def __init__(self, status: int, why: str) -> None:
+        super().__init__(why)
+        self.status = status
+        self.why = why
+
+
+class SentRequest(msgspec.Struct, frozen=True, array_like=True):
+    """An unparsed request to one of the ``PATHS``."""
+
+    path: str
+    json: bool
+    """Whether the body is JSON instead of protobuf."""
+    encoding: str
+    """The Content-Encoding, a key of ``WINDOWS``."""
+    body: bytes
+    """The body as it was received."""
+
+    @property
+    def is_alert(self) -> bool:
+        """Whether the request contains alerts, which must never be dropped."""
+        return self.path == ALERTS
+
+
+def read(sent: SentRequest, names: ServiceNames | None) -> Batch:
+    """Parse a request into records. With ``names``, alerts and logs of unknown services are rejected.
+
+    Raises:
+        TurnedAway: The request is corrupt, too large or invalid.
+    """
+    window = WINDOWS[sent.encoding]
+    body = unpacked(sent.body, window) if window else sent.body
+    try:
+        if sent.is_alert:
+            return alertmanager.read(body, names)
+        signal = SIGNALS[sent.path]
+        batch = _known(otlp.read(signal, body, json=sent.json, names=names), names)
+    except TooMuch as error:
+        raise TurnedAway(413, str(error)) from None
+    except Malformed as error:
+        raise TurnedAway(400, str(error)) from None
+    parts = otlp.most_parts_in(signal, body, json=sent.json)
+    return msgspec.structs.replace(batch, weight=_weight(len(batch.records), parts, len(body)))
+
+
+def _weight(records: int, parts: int, size: int) -> int:
+    """Estimate the cost of parsing a request, as an equivalent number of typical records."""
+    more_parts = max(0, parts - USUAL_PARTS * records) // PARTS_A_RECORD
+    more_bytes = max(0, size - USUAL_BYTES * records) // USUAL_BYTES
+    return records + more_parts + more_bytes
+
+
+def unpacked(packed: bytes, window: int) -> bytes:
+    """Decompress a request body.
+
+    Raises:
+        TurnedAway: The result exceeds ``MAX_UNPACKED_BYTES``, or the body is corrupt or uses
+            another encoding.
+    """
+    unpacker = zlib.decompressobj(window)
+    try:
+        body = unpacker.decompress(packed, MAX_UNPACKED_BYTES + 1)
+    except zlib.error:
+        raise TurnedAway(400, "the body is not packed as its header says") from None
+    if len(body) > MAX_UNPACKED_BYTES:
+        raise TurnedAway(
+            413, f"unpacks to more than {MAX_UNPACKED_BYTES} bytes; send smaller batches"
+        )
+    if not unpacker.eof:
+        raise TurnedAway(400, "the packed body ends too early")
+    return body
+
+
+def _known(batch: Batch, names: ServiceNames | None) -> Batch:
+    """Return ``batch`` without the log lines of services that are not in the manifest.
+
+    Their metrics and spans are kept, because these describe calls to the fleet.
+    """
+    if names is None:
+        return batch
+    strangers = [
+        record
+        for record in batch.records
+        if isinstance(record, LogRecord) and names.match(record.service) is None
+    ]
+    if not strangers:
+        return batch
+    why = f"log lines of {strangers[0].service!r}, which is no service here; there are {names}"
+    kept = tuple(
+        record
+        for record in batch.records
+        if not isinstance(record, LogRecord) or names.match(record.service) is not None
+    )
+    rejected = batch.rejected + len(strangers)
+    return Batch(
+        kept, rejected, batch.why or why, strangers=tuple(strangers), warning=batch.warning
+    )
+
+
+__all__ = ["ALERTS", "PATHS", "SentRequest", "TurnedAway", "read", "unpacked"]

@@ -1,0 +1,166 @@
+"""The telemetry buffer: a file with the last hours of telemetry, from which recordings are exported.
+
+It is stored next to the ledger, but is size-limited and not verified; a corrupt file is recreated.
+Each row holds one second of records, so a time range can be read without the rest.
+"""
+
+import sqlite3
+import zlib
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+import msgspec
+
+from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.core.codec import Malformed
+from engine.core.io.files import begin_anew, open_or_begin
+from engine.core.io.sqlite_files import reading
+from engine.telemetry.observations_to_records import records_of
+from engine.telemetry.recording import Told
+from engine.telemetry.records import LogRecord, Point, Span
+from engine.telemetry.samples import Observation, StatusSeen
+
+MAX_KEPT = 7_200
+"""Number of seconds kept: two hours, or about 15 MB for the demo fleet."""
+MAX_PIECE_BYTES = 16 << 20
+"""Maximum uncompressed size of one second of telemetry."""
+ROW_BYTES = MAX_PIECE_BYTES + (1 << 16)
+"""Maximum row size. Incompressible data grows slightly when it is compressed."""
+MAX_PER_SECOND = 20_000
+"""Maximum number of records per second. Further records are dropped and counted."""
+_OF_OWN_FLEET = 1
+"""Value of SQLite's ``user_version`` that marks a user's fleet, as opposed to the demo fleet."""
+_SCHEMA = """
+CREATE TABLE IF NOT EXISTS tape (
+    id INTEGER PRIMARY KEY, at_s REAL NOT NULL, piece BLOB NOT NULL
+) STRICT;
+"""
+
+
+class Piece(msgspec.Struct, frozen=True, array_like=True):
+    """One second of telemetry."""
+
+    points: tuple[Point, ...] = ()
+    logs: tuple[LogRecord, ...] = ()
+    spans: tuple[Span, ...] = ()
+    status: FleetStatus | None = None
+    """The orchestrator's latest status, including the releases and when they went live."""
+
+
+_encoder = msgspec.msgpack.Encoder()
+_decoder = msgspec.msgpack.Decoder(Piece)
+
+
+class Tape:
+    """Writes telemetry to the buffer file once per second, and deletes the oldest rows."""
+
+    def __init__(self, path: Path, *, is_rehearsal: bool = True) -> None:
+        """Open the buffer at ``path``, recreating it if it is corrupt.
+
+        ``is_rehearsal`` marks the demo fleet, whose agents receive only part of the recorded telemetry.
+        """
+        self._path = path
+        self._schema = f"{_SCHEMA}PRAGMA user_version = {0 if is_rehearsal else _OF_OWN_FLEET};"
+        self._db = open_or_begin(path, self._schema)
+        self._waiting: list[Told] = []
+        self._status: FleetStatus | None = None
+        self._second = 0
+        self.dropped = 0
+        """Number of records that exceeded the limit or could not be written."""
+
+    def see(self, seen: Observation) -> None:
+        """Add one observation."""
+        if isinstance(seen, StatusSeen):
+            self._status = seen.status
+        self.take(records_of(seen), seen.at_ms)
+
+    def take(self, records: Sequence[Told], now_ms: int) -> None:
+        """Add records, first writing the previous second if it has ended."""
+        if now_ms // 1_000 != self._second:
+            self.flush()
+            self._second = now_ms // 1_000
+        room = MAX_PER_SECOND - len(self._waiting)
+        self.dropped += max(0, len(records) - room)
+        self._waiting += records[: max(0, room)]
+
+    def flush(self) -> None:
+        """Write the pending records."""
+        waiting, self._waiting = self._waiting, []
+        if not waiting and self._status is None:
+            return
+        piece = Piece(
+            tuple(r for r in waiting if isinstance(r, Point)),
+            tuple(r for r in waiting if isinstance(r, LogRecord)),
+            tuple(r for r in waiting if isinstance(r, Span)),
+            self._status,
+        )
+        packed = zlib.compress(_encoder.encode(piece), 1)
+        try:
+            self._db.execute(
+                "INSERT INTO tape (at_s, piece) VALUES (?, ?)", (float(self._second), packed)
+            )
+            self._db.execute(
+                "DELETE FROM tape WHERE id <= (SELECT MAX(id) FROM tape) - ?", (MAX_KEPT,)
+            )
+        except sqlite3.OperationalError:
+            self.dropped += len(waiting)
+        except sqlite3.DatabaseError:
+            self.dropped += len(waiting)
+            self._db = begin_anew(self._db, self._path, self._schema)
+
+    def close(self) -> None:
+        """Write the pending records and close the file."""
+        self.flush()
+        self._db.close()
+
+
+def pieces(path: Path, from_s: float, to_s: float) -> Iterator[Piece]:
+    """Yield the buffered seconds in ``from_s..to_s`` (Unix seconds), in order.
+
+    Raises:
+        Malformed: The file is missing or corrupt.
+    """
+    try:
+        with reading(path, ROW_BYTES) as database:
+            rows = database.execute(
+                "SELECT piece FROM tape WHERE at_s BETWEEN ? AND ? ORDER BY at_s, id",
+                (from_s, to_s),
+            )
+            for (packed,) in rows:
+                unpacker = zlib.decompressobj()
+                data = unpacker.decompress(packed, MAX_PIECE_BYTES)
+                if not unpacker.eof:
+                    raise Malformed(f"a second is cut off, or has over {MAX_PIECE_BYTES} bytes")
+                yield _decoder.decode(data)
+    except (sqlite3.DatabaseError, msgspec.DecodeError, zlib.error, TypeError, ValueError) as error:
+        raise Malformed(f"{path}: no tape of an engine: {error}") from None
+
+
+def is_of_rehearsal(path: Path) -> bool:
+    """Check whether a buffer file was recorded from the demo fleet.
+
+    Raises:
+        Malformed: The file is missing or corrupt.
+    """
+    try:
+        with reading(path, ROW_BYTES) as database:
+            (version,) = database.execute("PRAGMA user_version").fetchone()
+    except sqlite3.DatabaseError as error:
+        raise Malformed(f"{path}: no tape of an engine: {error}") from None
+    return bool(version != _OF_OWN_FLEET)
+
+
+def reach(path: Path) -> tuple[float, float]:
+    """Return the first and last second in a buffer file, as Unix times.
+
+    Raises:
+        Malformed: The file is missing, corrupt or empty.
+    """
+    try:
+        with reading(path, ROW_BYTES) as database:
+            first, last = database.execute("SELECT min(at_s), max(at_s) FROM tape").fetchone()
+    except sqlite3.DatabaseError as error:
+        raise Malformed(f"{path}: no tape of an engine: {error}") from None
+    if first is None:
+        raise Malformed(f"{path}: the tape is empty; the engine has seen nothing yet")
+    return first, last

@@ -1,0 +1,26 @@
+"""The list of service names in telemetry that the user chose to ignore and is not asked about again."""
+
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import text_in
+from engine.core.io.files import replace_file
+from engine.core.paths import RunPaths
+
+__all__ = ["add_other_name", "other_names"]
+
+MAX_NAMES = 1_000
+MAX_BYTES = 512 << 10
+
+
+def other_names(paths: RunPaths) -> tuple[str, ...]:
+    """Return the ignored names, oldest first, or none if the file cannot be read."""
+    try:
+        text = text_in(paths.other_names, MAX_BYTES, "remove lines")
+    except (OSError, Malformed):
+        return ()
+    return tuple(text.splitlines())
+
+
+def add_other_name(paths: RunPaths, name: str) -> None:
+    """Add ``name`` to the ignored names. If there are too many, the oldest is dropped."""
+    names = dict.fromkeys([*other_names(paths), name])
+    replace_file(paths.other_names, "".join(f"{it}\n" for it in [*names][-MAX_NAMES:]))

@@ -1,0 +1,223 @@
+"""Conversion of raw telemetry records into observations for one process. No I/O.
+
+It matches service names to the manifest, counts calls, sums metrics over replicas and turns log
+lines into templates. Records that came through the relay are marked as relayed.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import msgspec
+import structlog
+
+from engine.consensus.cluster.fleet_manifest import MAX_SERVICES, Manifest
+from engine.telemetry.alert_order import AlertOrder
+from engine.telemetry.calls.meter import CallMeter
+from engine.telemetry.limit_usage import Levels, Limited
+from engine.telemetry.logs import LineSink, TemplateCounter
+from engine.telemetry.provenance import RelayedCalls
+from engine.telemetry.records import Alert, LogRecord, Point, Record, Span
+from engine.telemetry.replicas import ReplicaSums
+from engine.telemetry.samples import AlertSeen, LevelSeen, Observation, Relayed
+from engine.telemetry.service_names import ServiceNames
+from engine.telemetry.upstream_lines import HandedOn
+
+if TYPE_CHECKING:
+    from engine.core.types import ServiceName, SignalKind
+
+__all__ = ["Ears", "Ingest", "Limited", "Sinks"]
+
+MAX_STRANGERS = 256
+"""Maximum number of unknown service names to log, so that a large cluster does not flood the log."""
+AHEAD_S = 5.0
+"""How far in the future a record's timestamp may be."""
+
+log = structlog.get_logger()
+
+
+class Sinks(msgspec.Struct, frozen=True):
+    """The callbacks that receive ingested telemetry."""
+
+    see: Callable[[Observation], None]
+    keep: Callable[[Sequence[Point | LogRecord | Span], int], None] | None = None
+    """Receives all metrics and spans for storage, with the current time in Unix milliseconds."""
+    remember: Callable[[Point | Span], None] | None = None
+    """Receives the metrics and spans of the fleet's services, for diagnosis."""
+    on_line: LineSink | None = None
+    """Gets the text of each log line. Only the engine sets this."""
+
+
+def _by(now_s: float, record: Record) -> Record:
+    """Move a record from the future to ``now_s``. It would make all other senders' data look stale."""
+    if isinstance(record, Point) and not record.t <= now_s + AHEAD_S:
+        return msgspec.structs.replace(record, t=now_s)
+    if isinstance(record, Span) and not record.end_s <= now_s + AHEAD_S:
+        return msgspec.structs.replace(record, t=now_s - record.duration_ms / 1_000)
+    return record
+
+
+def _only_behind(manifest: Manifest) -> "dict[str, ServiceName]":
+    """Map each service with exactly one HTTP dependency to it, to attribute that one's errors in its log."""
+    asked: dict[str, set[ServiceName]] = {}
+    for call in manifest.call:
+        if call.protocol == "http":
+            asked.setdefault(call.caller, set()).add(call.callee)
+    return {caller: next(iter(callees)) for caller, callees in asked.items() if len(callees) == 1}
+
+
+class Ingest:
+    """Converts telemetry records into the input for sliding windows, the telemetry buffer and diagnosis."""
+
+    def __init__(
+        self,
+        bounds: Mapping[tuple[str, str], Limited],
+        manifest: Manifest | None,
+        ears: Sinks,
+    ) -> None:
+        """Set up ingestion. ``bounds`` gives the resource limits by service and metric.
+
+        With a ``manifest``, any spelling of a service's name is recognized, and calls between
+        services are counted.
+        """
+        self._see, self._keep, self._remember = ears.see, ears.keep, ears.remember
+        self._on_line = ears.on_line
+        self._services = [it.name for it in manifest.service] if manifest is not None else []
+        known = [(it.name, it.aliases) for it in manifest.service] if manifest is not None else []
+        self.names = ServiceNames(self._services, known)
+        """Matcher for the fleet's service names. Empty without a manifest."""
+        self._calls = CallMeter(manifest, self.names) if manifest is not None else None
+        self._calls_relayed = RelayedCalls()
+        self._replicas = ReplicaSums()
+        self._alerts = AlertOrder()
+        behind = _only_behind(manifest) if manifest is not None else {}
+        self._handed_on, self._handed_on_relayed = HandedOn(behind), HandedOn(behind)
+        callers = [call.caller for call in manifest.call] if manifest is not None else []
+        self._speakers = ServiceNames(dict.fromkeys([*self._services, *callers]), known)
+        """Matcher for the services and their external callers."""
+        self._strangers: set[str] = set()
+        """Service names that appeared in telemetry but are not in the manifest."""
+        limits = {
+            (self.names.match(service) or service, metric): bound
+            for (service, metric), bound in bounds.items()
+        }
+        self._levels, self._levels_relayed = Levels(limits), Levels(limits)
+        self._templates: dict[tuple[str, bool], TemplateCounter] = {}
+        """Log template counters, keyed by service and by whether the lines were relayed."""
+
+    @property
+    def lost(self) -> dict[str, tuple[int, str]]:
+        """The number of records dropped at each stage because of a limit, with the reason."""
+        found = {"replicas": (self._replicas.dropped, "more series than can be added up")}
+        if self._calls is not None:
+            found["calls"] = (self._calls.dropped, "more spans and samples than can be counted")
+        return found
+
+    @property
+    def limits_met(self) -> frozenset[tuple[str, str]]:
+        """The (service, metric) pairs with a resource limit for which data has arrived."""
+        return self._levels.met | self._levels_relayed.met
+
+    def hear(self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()) -> None:
+        """Process the direct ``records`` and the ``relayed`` ones, and pass the results to the sinks."""
+        unknown: set[str] = set()
+        own = [self._named(record, self._handed_on, unknown) for record in records]
+        copied = [self._named(record, self._handed_on_relayed, unknown) for record in relayed]
+        self._tell_strangers(unknown)
+        timely = [_by(now_ms / 1_000, record) for record in (*own, *copied)]
+        for seen in [
+            *self.observations(timely[: len(own)], now_ms),
+            *self.observations(timely[len(own) :], now_ms, relayed=True),
+        ]:
+            self._see(seen)
+        self._count_calls(own, copied, now_ms)
+        summed = self._replicas.summed([it for it in timely if isinstance(it, Point)])
+        spans = [it for it in timely if isinstance(it, Span)]
+        if self._keep is not None:
+            # Log lines are stored only as templates, which go through ``see``.
+            self._keep([*summed, *spans], now_ms)
+        if self._remember is not None:
+            # Diagnosis joins spans in the order of their end times.
+            spans.sort(key=lambda span: span.end_s)
+            told: list[Point | Span] = [*summed, *spans]
+            for each in told:
+                if each.service not in unknown:
+                    self._remember(each)
+
+    def _count_calls(self, own: Sequence[Record], copied: Sequence[Record], now_ms: int) -> None:
+        """Emit call statistics for each link. The meter gets the senders' timestamps and learns their lag."""
+        copies = [it for it in copied if isinstance(it, Point | Span)]
+        self._calls_relayed.note(copies, now_ms)
+        if copies:
+            self._see(Relayed(now_ms, "", ""))
+        if self._calls is None:
+            return
+        for record in (*own, *copies):
+            if isinstance(record, Point | Span):
+                self._calls.take(record)
+        for reading in self._calls.readings(now_ms):
+            self._see(reading)
+            if self._calls_relayed.tell_of(reading.caller, reading.callee, now_ms):
+                self._see(Relayed(now_ms, reading.caller, reading.callee))
+
+    def _named(self, record: Record, handed_on: HandedOn, unknown: set[str]) -> Record:
+        """Return ``record`` with the manifest's spelling of its service, or add the name to ``unknown``."""
+        name = self.names.match(record.service)
+        if name is None:
+            unknown.add(record.service)
+            return record
+        if isinstance(record, LogRecord):
+            name = handed_on.speaker(name, record.body)
+        return record if name == record.service else msgspec.structs.replace(record, service=name)
+
+    def _tell_strangers(self, unknown: set[str]) -> None:
+        """Log each unknown service name once, because its telemetry is not shown anywhere else."""
+        if not self._services:
+            return
+        named = {name for name in unknown - self._strangers if self._speakers.match(name) is None}
+        new = sorted(named)[: MAX_STRANGERS - len(self._strangers)]
+        if new:
+            self._strangers.update(new)
+            log.warning("telemetry_of_no_service", named=new, manifest=str(self.names))
+
+    def observations(
+        self, records: Sequence[Record], now_ms: int, *, relayed: bool = False
+    ) -> list[Observation]:
+        """Convert ``records`` to observations: alerts, log templates and resource usage as fractions."""
+        found: list[Observation] = []
+        levels: dict[tuple[int, str, SignalKind], float] = {}
+        """One level per timestamp, emitted after all series of that timestamp were processed."""
+        limited = self._levels_relayed if relayed else self._levels
+        for record in records:
+            if isinstance(record, Alert):
+                at_ms = round(record.t * 1_000)
+                firing, fingerprint = record.firing, record.fingerprint
+                seen = AlertSeen(
+                    *(at_ms, record.service, fingerprint, firing, relayed),
+                    heard_ms=now_ms,
+                    name=record.name,
+                )
+                found += [seen] if self._alerts.is_news(record, now_ms) else []
+            elif isinstance(record, Point):
+                used = limited.take(record)
+                if used is not None:
+                    levels[round(record.t * 1_000), record.service, used[0]] = used[1]
+            elif isinstance(record, LogRecord):
+                counter = self._templates.get((record.service, relayed))
+                if counter is None and len(self._templates) < 2 * MAX_SERVICES:
+                    counter = TemplateCounter(self.names, record.service, self._on_line)
+                    self._templates[record.service, relayed] = counter
+                if counter is not None:
+                    counter.add(record.severity, record.body, record.stack)
+        found += [LevelSeen(*key, share, relayed) for key, share in levels.items()]
+        for (service, is_copy), counter in self._templates.items():
+            if is_copy is relayed:
+                found += counter.seen(now_ms, service, relayed=relayed)
+        return found
+
+
+Hearing = Ingest
+"""Its former name."""
+
+
+Ears = Sinks
+"""Its former name."""

@@ -1,0 +1,158 @@
+"""Resource metrics of local processes, read from ``/proc`` and cgroups.
+
+They provide CPU time, memory, open files and threads for services without instrumentation. Memory
+and files are compared with their limits, to warn of a leak before it has an impact. Sources:
+proc(5) and the kernel's "Control Group v2".
+"""
+
+import os
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+
+import msgspec
+
+from engine.core.types import SignalKind
+from engine.telemetry.records import Kind, Point
+from engine.telemetry.samples import LevelSeen
+
+__all__ = ["ProcessNumbers"]
+
+EVERY_MS = 5_000
+PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
+TICKS_PER_S = os.sysconf("SC_CLK_TCK")
+
+
+class Usage(msgspec.Struct, frozen=True):
+    """The current resource usage of one process."""
+
+    cpu_s: float
+    """CPU time since the process started."""
+    threads: int
+    memory_bytes: int
+    memory_limit_bytes: int
+    """The memory limit, or 0 if there is none."""
+    files: int
+    """Number of open files, or 0 if there is no permission to count them."""
+    files_limit: int
+
+
+class ProcessNumbers:
+    """Samples the resource usage of services' processes every ``EVERY_MS``."""
+
+    def __init__(self, proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup")) -> None:
+        self._proc = proc
+        self._groups = groups
+        self._looked_ms = 0
+
+    def look(
+        self, processes: Mapping[str, int], now_ms: int
+    ) -> tuple[list[Point], list[LevelSeen]]:
+        """Return the metrics and limit usage of the services' PIDs, or nothing if no sample is due."""
+        if now_ms - self._looked_ms < EVERY_MS:
+            return [], []
+        self._looked_ms = now_ms
+        groups = {service: self._group(pid) for service, pid in processes.items()}
+        shared = Counter(groups.values())
+        points: list[Point] = []
+        levels: list[LevelSeen] = []
+        for service, pid in processes.items():
+            # A cgroup shared by several services does not describe any one of them.
+            group = groups[service] if shared[groups[service]] == 1 else None
+            usage = self._usage(pid, group)
+            if usage is not None:
+                points += _points(service, usage, now_ms / 1_000)
+                levels += _levels(service, usage, now_ms)
+        return points, levels
+
+    def _group(self, pid: int) -> Path | None:
+        """Return the cgroup directory of a process, or None."""
+        found = _text(self._proc / str(pid) / "cgroup").rpartition("::")[2].strip()
+        if found in ("", "/") or ".." in found:
+            return None
+        return self._groups / found.lstrip("/")
+
+    def _usage(self, pid: int, group: Path | None) -> Usage | None:
+        folder = self._proc / str(pid)
+        # The program name is in parentheses and may contain any character.
+        fields = _text(folder / "stat").rpartition(")")[2].split()
+        if len(fields) < 22:
+            return None  # The process has exited.
+        memory_bytes = int(fields[21]) * PAGE_BYTES
+        cpu_s = (int(fields[11]) + int(fields[12])) / TICKS_PER_S
+        limit = _text(group / "memory.max").strip() if group is not None else ""
+        limit_bytes = int(limit) if limit.isdigit() else 0
+        if group is not None and (limit_bytes or _is_first(fields[1], group)):
+            # Use the cgroup's totals: a container's first process often only starts the others.
+            memory_bytes = _working_set(group) or memory_bytes
+            cpu_s = _processor_time(group) or cpu_s
+        try:
+            files = len(os.listdir(folder / "fd"))  # noqa: PTH208 -- names alone, and many
+        except OSError:
+            files = 0  # The process belongs to another user.
+        return Usage(
+            cpu_s=cpu_s,
+            threads=int(fields[17]),
+            memory_bytes=memory_bytes,
+            memory_limit_bytes=limit_bytes,
+            files=files,
+            files_limit=_most_files(_text(folder / "limits")),
+        )
+
+
+def _working_set(group: Path) -> int:
+    """Return a cgroup's working set (memory that is not easily reclaimed), as in ``kubectl top``."""
+    current = _text(group / "memory.current").strip()
+    idle = [
+        int(line.split()[1])
+        for line in _text(group / "memory.stat").splitlines()
+        if line.startswith("inactive_file ")
+    ]
+    return max(0, int(current) - sum(idle)) if current.isdigit() else 0
+
+
+def _is_first(parent: str, group: Path) -> bool:
+    """Check whether a process is the first of its cgroup, meaning that ``parent`` is not a member."""
+    members = _text(group / "cgroup.procs").split()
+    return bool(members) and parent not in members
+
+
+def _processor_time(group: Path) -> float:
+    """Return the CPU seconds used by a cgroup, or 0 if they are not tracked."""
+    for line in _text(group / "cpu.stat").splitlines():
+        if line.startswith("usage_usec "):
+            return int(line.split()[1]) / 1e6
+    return 0.0
+
+
+def _most_files(limits: str) -> int:
+    """Return the soft limit on open files from ``/proc/PID/limits``, or 0 if there is none."""
+    for line in limits.splitlines():
+        if line.startswith("Max open files"):
+            soft = line.split()[3]
+            return int(soft) if soft.isdigit() else 0
+    return 0
+
+
+def _points(service: str, usage: Usage, at_s: float) -> Iterable[Point]:
+    return (
+        Point(at_s, service, "process_cpu_seconds_total", usage.cpu_s, Kind.COUNTER),
+        Point(at_s, service, "process_resident_memory_bytes", float(usage.memory_bytes)),
+        Point(at_s, service, "process_threads", float(usage.threads)),
+        Point(at_s, service, "process_open_fds", float(usage.files)),
+    )
+
+
+def _levels(service: str, usage: Usage, at_ms: int) -> Iterable[LevelSeen]:
+    if usage.memory_limit_bytes:
+        share = usage.memory_bytes / usage.memory_limit_bytes
+        yield LevelSeen(at_ms, service, SignalKind.MEMORY, share)
+    if usage.files and usage.files_limit:
+        yield LevelSeen(at_ms, service, SignalKind.FILES, usage.files / usage.files_limit)
+
+
+def _text(path: Path) -> str:
+    try:
+        return path.read_text(errors="replace")
+    except OSError:
+        return ""

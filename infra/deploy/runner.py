@@ -1,0 +1,270 @@
+"""Drives a deployment run: executes the next step, records its result and repeats.
+
+Each event is written to disk before the next step starts. After a crash, the runner replays the
+journal and continues with the step that is due.
+"""
+
+import getpass
+import os
+import socket
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass
+
+import msgspec
+from botocore.exceptions import BotoCoreError, ClientError
+
+from engine.core.codec import Malformed
+from infra.deploy.account_lock import AccountLock
+from infra.deploy.cdk import CdkFailed
+from infra.deploy.cloud import Cloud, CloudFailed
+from infra.deploy.formatting import turn_line
+from infra.deploy.journal import Line, Progress, RunFolder, Shelf
+from infra.deploy.local_lock import Holder, local_lock
+from infra.deploy.machine import (
+    AskApproval,
+    Effect,
+    Nothing,
+    RunPreflight,
+    begin,
+    due,
+    step,
+)
+from infra.deploy.plan import Plan, digest
+from infra.deploy.run import UNTOUCHED, AnyEvent, Approved, Began, Broke, Kind, Phase, Run, Stopped
+from infra.deploy.source import Source
+from infra.deploy.steps import Steps
+from infra.environments import Approval, Environment
+from infra.target import banner
+
+__all__ = ["Asker", "Conductor", "Desired", "who"]
+
+DIGITS = 12
+"""Minimum number of digits of the plan's digest that an approval must give."""
+_WORLD = (CdkFailed, Malformed, ClientError, BotoCoreError)
+
+
+@dataclass(frozen=True)
+class Desired:
+    """The deployment operation that a user requested."""
+
+    kind: Kind
+    approve: str = ""
+    """The digest of the approved plan, or at least its first twelve digits."""
+    typed_name: str = ""
+    """The environment name that the user typed as confirmation."""
+    to: int = 0
+    """The run to roll back to. 0 selects the last good run before the current deployment."""
+
+
+Asker = Callable[[Plan, str], Approved | Stopped | None]
+"""A function that shows a plan and its digest and returns the user's decision.
+
+It returns None if there is no user to ask.
+"""
+
+
+class Conductor:
+    """Executes the deployment runs of one environment from this machine, one at a time."""
+
+    def __init__(
+        self,
+        environment: Environment,
+        shelf: Shelf,
+        cloud: Cloud,
+        source: Source,
+        steps: Callable[[Callable[[Progress], None]], Steps],
+        tell: Callable[[str], None],
+        ask: Asker,
+    ) -> None:
+        """Set up the runner. ``steps`` creates the step executor from a progress callback."""
+        self._place = environment
+        self._shelf = shelf.make()
+        self._cloud = cloud
+        self._source = source
+        self._steps = steps(self._append)
+        self._tell = tell
+        self._ask = ask
+        self._desired = Desired(Kind.PLAN)
+        self._held = ExitStack()
+        self._account_lock: AccountLock | None = None
+        self.folder = RunFolder(shelf.path)
+        self.run = Run()
+
+    def conduct(self, desired: Desired) -> Run:
+        """Start the requested run or resume an unfinished one.
+
+        Return it when it ends or needs approval.
+
+        Raises:
+            Held: Another process is deploying this environment.
+            Malformed: A journal or an assembly is unreadable.
+            OSError: The journal cannot be written. The run stays at its last recorded event.
+        """
+        self._desired = desired
+        holder = Holder(who(), os.getpid(), 0, _now_ms())
+        with local_lock(self._shelf.lock, holder), self._held:
+            if not self._takes_up():
+                self._begin()
+            try:
+                self._go_on()
+            except KeyboardInterrupt:
+                if self.run.phase in UNTOUCHED and self.run.phase is not Phase.APPROVAL:
+                    self._happened(Stopped("interrupted before anything was changed"))
+                raise
+        return self.run
+
+    def _begin(self) -> None:
+        self._lock_account()
+        target = banner(self._place)
+        good = self._steps.good.find(target, self._tell)
+        if self._desired.kind is Kind.ROLLBACK:
+            good = self._shelf.before(good, self._desired.to)
+        folder = self._shelf.new(at_least=good + 1)
+        returns = self._desired.kind is Kind.ROLLBACK and good
+        approval = self._place.approval
+        began = Began(
+            number=folder.number,
+            kind=self._desired.kind,
+            environment=self._place.name,
+            target=target,
+            build=self._shelf.folder(good).run().build if returns else self._source.build,
+            needs_approval=approval is not Approval.NONE,
+            needs_name=approval is Approval.TYPED_NAME,
+            bake_s=self._place.bake_s,
+            good=good,
+        )
+        self.folder, self.run = folder, begin(began)
+        self._append(began)
+        self._tell(f"run {folder.number}: {desired_words(began)}")
+
+    def _takes_up(self) -> bool:
+        """Resume the latest run if it is unfinished, or close it if the request supersedes it.
+
+        Return whether the run was resumed.
+        """
+        folder = self._shelf.newest()
+        if folder is None or not folder.events.exists():
+            return False
+        folder.mend()
+        run = folder.run()
+        if run.over:
+            return False
+        self.folder, self.run = folder, run
+        desired = self._desired
+        if run.phase is Phase.APPROVAL and desired.kind is Kind.APPLY and self._is_asked(run):
+            self._tell(f"run {run.number}: its plan {run.plan[:DIGITS]} is approved")
+            return True
+        if run.phase in UNTOUCHED:
+            self._happened(Stopped("a later run takes its place"))
+            return False
+        if desired.kind is Kind.DESTROY:
+            self._happened(Stopped("everything is taken away"))
+            return False
+        if desired.kind is Kind.PLAN:
+            raise Malformed(
+                f"run {run.number} is unfinished, in {run.phase.value}: "
+                f"main.py deploy apply {run.environment} goes on with it"
+            )
+        self._tell(f"run {run.number} was left in {run.phase.value}: going on with it")
+        if desired.kind is Kind.ROLLBACK and run.phase in (Phase.APPLY, Phase.HEALTH, Phase.BAKE):
+            self._happened(Broke("a person asked for the rollback"))
+        return True
+
+    # --- executing steps --------------------------------------------------------------------------
+
+    def _go_on(self) -> None:
+        while not isinstance(effect := due(self.run), Nothing):
+            if not isinstance(effect, RunPreflight):
+                self._lock_account()
+            event = self._done(effect)
+            if event is None:
+                return
+            self._happened(event)
+
+    def _done(self, effect: Effect) -> AnyEvent | None:
+        """Execute ``effect`` and return the resulting event, or None if it needs user approval."""
+        if isinstance(effect, AskApproval):
+            return self._approval()
+        if self._account_lock is not None and self._account_lock.lost.is_set():
+            return Broke("the account's lock was lost: somebody else may deploy")
+        try:
+            return self._steps.do(effect, self.run, self.folder)
+        except CloudFailed as error:
+            return Broke(str(error), self._remedy(error))
+        except _WORLD as error:
+            return Broke(str(error))
+
+    def _remedy(self, error: CloudFailed) -> str:
+        """Return instructions for continuing a stuck rollback, or ``""`` if nothing is stuck."""
+        if not error.given_up:
+            return ""
+        given_up = " ".join(f"--orphan {name}" for name in error.given_up)
+        return (
+            "put back what is missing and apply again, or give it up: "
+            f"main.py deploy rollback {self._place.name} {given_up}"
+        )
+
+    def _happened(self, event: AnyEvent) -> None:
+        """Write ``event`` to the journal, then advance the run's state."""
+        before = self.run
+        after, _ = step(before, event)
+        self._append(event)
+        self.run = after
+        if after.phase is not before.phase:
+            self._tell(turn_line(before, after))
+
+    def _append(self, what: AnyEvent | Progress) -> None:
+        self.folder.append(Line(_now_ms(), os.getpid(), what))
+
+    def _lock_account(self) -> None:
+        """Acquire the account lock for the rest of the run, if the CDK's bucket exists yet."""
+        good = self._steps.good
+        if self._account_lock is not None or not (bucket := good.bucket):
+            return
+        holder = Holder(who(), os.getpid(), self.run.number, _now_ms())
+        lock = AccountLock(self._cloud.client("s3"), bucket, f"{good.prefix}/lock.json", holder)
+        self._account_lock = self._held.enter_context(lock.held())
+
+    # --- approval -------------------------------------------------------------------------------
+
+    def _approval(self) -> Approved | Stopped | Broke | None:
+        plan = msgspec.json.decode(self.folder.plan.read_bytes(), type=Plan)
+        if digest(plan) != self.run.plan:
+            return Broke(f"{self.folder.plan} is not the plan of this run any more")
+        desired = self._desired
+        if desired.kind is Kind.PLAN:
+            return None
+        if not desired.approve:
+            return self._ask(plan, self.run.plan)
+        if not self._is_asked(self.run):
+            return Stopped(
+                f"the plan is {self.run.plan[:DIGITS]} now, not {desired.approve[:DIGITS]}: "
+                "look at it again"
+            )
+        if self.run.needs_name and desired.typed_name != self._place.name:
+            return Stopped(f"{self._place.name} is approved by its name too: --confirm NAME")
+        return Approved(self.run.plan, who(), desired.typed_name)
+
+    def _is_asked(self, run: Run) -> bool:
+        asked = self._desired.approve
+        return len(asked) >= DIGITS and run.plan.startswith(asked)
+
+
+def who() -> str:
+    """Return the current user as ``user@host``, for display."""
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):
+        user = str(os.getuid())
+    return f"{user}@{socket.gethostname()}"
+
+
+def desired_words(began: Began) -> str:
+    """Describe a run's operation, build and target in one line."""
+    return f"{began.kind.value} build {began.build} → {began.target}"
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000

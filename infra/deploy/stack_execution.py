@@ -1,0 +1,74 @@
+"""Executes change sets and deletes stacks through CloudFormation.
+
+Stacks are processed in parallel as far as their dependencies allow. The CDK CLI only prepares the
+change sets. It could execute them too, but it polls one stack at a time and only every five
+seconds. On the emulator, that waiting took 50 of 58 s for nine stacks that were deleted instantly.
+"""
+
+import time
+from collections.abc import Sequence
+
+from infra.deploy.assembly import StackOf
+from infra.deploy.cloud import SETTLE_S, Cloud
+from infra.deploy.follow import Follower
+from infra.deploy.run import Broke, Succeeded
+from infra.deploy.stack_status import Judgement, judge, removable, startable
+
+__all__ = ["carry_out", "take_away"]
+
+
+def carry_out(
+    cloud: Cloud, stacks: Sequence[StackOf], change_set: str, follower: Follower
+) -> Succeeded | Broke:
+    """Execute the change set named ``change_set`` in each stack, in dependency order.
+
+    It is safe to call this again after a crash: change sets that were already executed are skipped.
+
+    Raises:
+        CloudFailed: AWS cannot be queried, or the execution does not start.
+    """
+    known = {stack.name: stack for stack in stacks}
+    needs = {name: stack.after for name, stack in known.items()}
+    deadline = time.monotonic() + SETTLE_S
+    while time.monotonic() < deadline:
+        facts = [cloud.fact(name, change_set) for name in known]
+        follower(facts)
+        judgement, reason = judge(facts)
+        if judgement is Judgement.APPLIED:
+            return Succeeded()
+        if judgement is Judgement.FAILED:
+            return Broke(follower.first_failure or reason)
+        ready = startable(facts, needs)
+        for name in ready:
+            cloud.execute(name, change_set, protected=known[name].protected)
+        if not ready:
+            time.sleep(cloud.poll_s)
+    return Broke(f"CloudFormation did not come to an end in {SETTLE_S:.0f} s")
+
+
+def take_away(cloud: Cloud, stacks: Sequence[StackOf], follower: Follower) -> Succeeded | Broke:
+    """Delete ``stacks`` in reverse dependency order, skipping those that no longer exist.
+
+    Raises:
+        CloudFailed: AWS cannot be queried or rejects a deletion, for example of a protected stack.
+    """
+    needs = {stack.name: stack.after for stack in stacks}
+    asked: set[str] = set()
+    deadline = time.monotonic() + SETTLE_S
+    while time.monotonic() < deadline:
+        facts = [cloud.fact(name) for name in needs]
+        follower(facts)
+        left = [fact for fact in facts if fact.status]
+        if not left:
+            return Succeeded()
+        if failed := [it for it in left if it.name in asked and it.status == "DELETE_FAILED"]:
+            names = ", ".join(f"{fact.name} ({fact.reason or fact.status})" for fact in failed)
+            return Broke(f"{names}: still there; {follower.first_failure}")
+        # A stack that an earlier attempt left partly deleted is retried once.
+        ready = [name for name in removable(left, needs) if name not in asked]
+        for name in ready:
+            cloud.begin_delete(name)
+        asked.update(ready)
+        if not ready:
+            time.sleep(cloud.poll_s)
+    return Broke(f"CloudFormation did not come to an end in {SETTLE_S:.0f} s")

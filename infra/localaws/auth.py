@@ -1,0 +1,135 @@
+"""Access control for the emulator: requests need the session token, and browsers are rejected.
+
+The emulator runs commands as the user who started it and does not verify signatures. Every local
+user and every page in a local browser can reach its port. The token is passed as
+``AWS_SESSION_TOKEN``, which boto3, the CDK and the AWS CLI send with each request.
+"""
+
+import hmac
+import json
+import secrets
+from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qs
+
+from engine.core.io.files import replace_file
+from engine.core.net.access import Listen
+
+__all__ = ["HEADER", "Asked", "guarded", "new_token", "objection_to", "token_of"]
+
+HEADER = "x-amz-security-token"
+"""The header that carries the token. Presigned URLs carry it as a query parameter."""
+HEALTH = "/_ministack/health"
+"""Path of the unauthenticated health endpoint.
+
+It only identifies the emulator to the process that started it.
+"""
+TOKEN_FILE = "session-token"  # noqa: S105 - a file's name
+LOCAL_NAMES = ".localhost"
+"""Suffix of the emulator's API host names.
+
+Browsers and resolvers keep it on this machine (RFC 6761, 6.3).
+"""
+
+Scope = MutableMapping[str, Any]
+Message = MutableMapping[str, Any]
+Receive = Callable[[], Awaitable[Message]]
+Send = Callable[[Message], Awaitable[None]]
+Application = Callable[[Scope, Receive, Send], Awaitable[None]]
+"""An ASGI application."""
+
+
+def new_token(folder: Path) -> str:
+    """Create and return a token for the emulator in ``folder``, stored in a file only its owner reads."""
+    token = secrets.token_urlsafe(32)
+    replace_file(folder / TOKEN_FILE, token, mode=0o600)
+    return token
+
+
+def token_of(folder: Path) -> str:
+    """Return the token of the emulator in ``folder``, or ``""`` if an older release started it."""
+    try:
+        return (folder / TOKEN_FILE).read_text(encoding="ascii")
+    except FileNotFoundError:
+        return ""
+
+
+@dataclass(frozen=True)
+class Asked:
+    """The parts of a request that the access check uses."""
+
+    method: str
+    path: str
+    query: str
+    headers: Mapping[str, Sequence[str]]
+    """The header values, by lower-case name."""
+
+
+def objection_to(asked: Asked, token: str) -> str:
+    """Return why the emulator must reject a request, or ``""`` if the request is allowed."""
+    hosts = asked.headers.get("host", ())
+    if len(hosts) != 1 or not _is_ours(hosts[0]):
+        return "this emulator does not answer to that host name"
+    if "origin" in asked.headers:
+        return "web pages may not ask this emulator"
+    if (asked.method, asked.path) == ("GET", HEALTH):
+        return ""
+    shown = (
+        *asked.headers.get(HEADER, ()),
+        # An ECS task sends the token in this header when it requests its role's credentials.
+        *asked.headers.get("authorization", ()),
+        *parse_qs(asked.query).get("X-Amz-Security-Token", ()),
+    )
+    # Compare all candidates, so that the timing reveals nothing.
+    known = [hmac.compare_digest(it.encode(errors="replace"), token.encode()) for it in shown]
+    if not token or not any(known):
+        return "AWS_SESSION_TOKEN is missing or not that of this emulator"
+    return ""
+
+
+def _is_ours(host: str) -> bool:
+    name = host.partition(":")[0].lower()
+    return Listen().answers_to(host) or name.endswith(LOCAL_NAMES)
+
+
+def guarded(application: Application, token: str) -> Application:
+    """Wrap an ASGI ``application`` so that it receives only authorised requests."""
+
+    async def guard(scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] not in ("http", "websocket"):
+            await application(scope, receive, send)
+            return
+        asked = _asked(scope)
+        why = objection_to(asked, token)
+        if not why:
+            await application(scope, receive, send)
+        elif scope["type"] == "websocket":
+            await receive()
+            await send({"type": "websocket.close", "code": 1008, "reason": why})
+        else:
+            await _refuse(send, why, json_is_spoken="x-amz-target" in asked.headers)
+
+    return guard
+
+
+def _asked(scope: Scope) -> Asked:
+    headers: dict[str, list[str]] = {}
+    for name, value in scope["headers"]:
+        headers.setdefault(name.decode("latin-1").lower(), []).append(value.decode("latin-1"))
+    query = scope.get("query_string", b"").decode("latin-1")
+    return Asked(scope.get("method", ""), scope["path"], query, headers)
+
+
+async def _refuse(send: Send, why: str, *, json_is_spoken: bool) -> None:
+    """Send AccessDenied as JSON or XML, whichever the client uses, so that it can show the reason."""
+    if json_is_spoken:
+        media, text = b"application/json", json.dumps({"__type": "AccessDenied", "message": why})
+    else:
+        error = f"<Code>AccessDenied</Code><Message>{why}</Message>"
+        media, text = b"text/xml", f"<ErrorResponse><Error>{error}</Error></ErrorResponse>"
+    body = text.encode()
+    headers = [(b"content-type", media), (b"content-length", b"%d" % len(body))]
+    await send({"type": "http.response.start", "status": 403, "headers": headers})
+    await send({"type": "http.response.body", "body": body})

@@ -1,0 +1,20 @@
+"""The deploying user's operator key, which is created on the user's machine and never leaves it."""
+
+import getpass
+import re
+
+from engine.core.signing import Ed25519Signer
+from engine.stream.saved_engines import Engines
+from infra.environments import Environment
+from infra.names import Names
+
+__all__ = ["own_entry"]
+
+
+def own_entry(place: Environment, engines: Engines) -> tuple[str, str]:
+    """Return the user's operator name and public key for ``place``. Create the key on first use."""
+    name = Names(place).prefix
+    engines.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    signer = Ed25519Signer.load_or_create(engines.key_file(name))
+    user = re.sub(r"[^a-z0-9_]", "_", getpass.getuser().lower())[:32].lstrip("_0123456789")
+    return user or "operator", signer.public_key.hex()

@@ -1,0 +1,205 @@
+"""Detector benchmarks: end-to-end points per second on one core, and each detector's cost."""
+
+import gzip
+import random
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+
+from engine.core.stats.anomaly_score import Strangeness
+from engine.core.stats.time_to_limit import Runway
+from engine.telemetry.history import History
+from engine.telemetry.recording import Recording, read
+from lab.bench.bench_session import Sitting
+from lab.bench.figure import Figure
+from lab.bench.live_detector import cost
+from lab.bench.sent_telemetry import cores
+from lab.evaluation.own_detector import OwnDetector
+from lab.evaluation.replay import batches
+
+LEAST_POINTS_A_SECOND = 20_000.0
+MOST_US_A_SAMPLE = 50.0
+MOST_WATCH_CORES = 0.15
+"""Budget for one agent's detector. Five of them use half of the swarm's CPU budget."""
+MOST_CORES = 1.5
+"""CPU budget for 2,000 spans and 2,000 log lines per second, and 20,000 series every 15 s."""
+SERVICES, METRICS, STEPS, STEP_S = 40, 25, 70, 60.0
+SPANS_A_STEP = LINES_A_STEP = SERVICES * METRICS
+"""The same number of spans and log lines as metric samples, so that all three have equal weight."""
+LINES = (
+    ("INFO", "GET /items/{0} finished in {1} ms"),
+    ("INFO", "payment {0} accepted, {1} cents"),
+    ("INFO", "cache refreshed: {1} entries"),
+    ("DEBUG", "query took {1} us, rows={0}"),
+    ("WARN", "slow answer from 10.0.0.{1}:8080 for request {0}"),
+    ("ERROR", 'order {0} refused: "card expired"'),
+)
+"""Log line templates with their severity. ``LINE_SHARES`` has their relative frequencies."""
+LINE_SHARES = (50, 20, 10, 18, 1.5, 0.5)
+LONE_SAMPLES = 4_000
+"""Number of samples for timing the single-series detectors."""
+START_S = 1_700_000_000.0
+
+
+def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
+    """Return the median CPU costs over ``rounds`` rounds. ``say`` receives progress messages."""
+    sitting = Sitting.of(say)
+
+    def one_round(number: int) -> tuple[float, float, float, float, float, float, float]:
+        whole = _whole_path(seed=number)
+        sitting.reference.run()
+        lone = _each_us(Strangeness().score)
+        sitting.reference.run()
+        runway, plain = _runway_us(), _each_us(_Average().step)
+        sitting.reference.run()
+        busy = cores(seed=number)
+        sitting.reference.run()
+        watching = cost(seed=number)
+        sitting.reference.run()
+        say(
+            f"[{number + 1}/{rounds}] {whole:,.0f} points/s, lone signal {lone:.1f} µs,"
+            f" limit {runway:.1f} µs, average {plain:.2f} µs, busy fleet {busy:.2f} cores,"
+            f" its watch {watching.cores:.2f} cores"
+        )
+        looked_ms = watching.longest_look_ms
+        return whole, lone, runway, plain, busy, watching.cores, looked_ms
+
+    found = sitting.rounds(rounds, one_round)
+    if not found:
+        return []
+    columns = (list(column) for column in zip(*found, strict=True))
+    whole, lone, runway, plain, busy, watching, looks_ms = columns
+    rate = _median(whole)
+    beside = {"moving average": round(_median(plain), 2)}
+    figures = [
+        Figure(
+            "points a second on one core, read, kept and judged",
+            round(rate),
+            "/s",
+            LEAST_POINTS_A_SECOND,
+            "higher",
+            rate >= LEAST_POINTS_A_SECOND,
+            {"lowest": round(min(whole)), "highest": round(max(whole))},
+        ),
+        Figure(
+            "cores of a swarm of five that watches 200 busy services",
+            round(_median(busy), 2),
+            "cores",
+            MOST_CORES,
+            "lower",
+            _median(busy) <= MOST_CORES,
+            {"lowest": round(min(busy), 2), "highest": round(max(busy), 2)},
+        ),
+        Figure(
+            "cores of one agent's watch over these services",
+            round(_median(watching), 3),
+            "cores",
+            MOST_WATCH_CORES,
+            "lower",
+            _median(watching) <= MOST_WATCH_CORES,
+            {"longest look, ms": round(max(looks_ms))},
+        ),
+        _cost("a sample of a lone signal", _median(lone), beside),
+        _cost("a sample on its way to a limit", _median(runway), beside),
+    ]
+    return [sitting.against(figure) for figure in figures]
+
+
+def _cost(name: str, value_us: float, beside: dict[str, float]) -> Figure:
+    holds = value_us <= MOST_US_A_SAMPLE
+    return Figure(name, round(value_us, 1), "µs", MOST_US_A_SAMPLE, "lower", holds, beside)
+
+
+def _median(values: list[float]) -> float:
+    return sorted(values)[len(values) // 2]
+
+
+class _Average:
+    """A moving average, as a lower bound for the cost of a detector."""
+
+    def __init__(self) -> None:
+        self._level = 0.0
+
+    def step(self, value: float) -> float:
+        self._level += (value - self._level) / 20.0
+        return value - self._level
+
+
+def _runway_us() -> float:
+    judge, clock = Runway(1e6, is_above=True), iter(range(LONE_SAMPLES))
+    return _each_us(lambda value: judge.step(float(next(clock)), value))
+
+
+def _each_us(step: Callable[[float], object]) -> float:
+    rng = random.Random(1)
+    values = [100.0 + rng.gauss(0.0, 5.0) for _ in range(LONE_SAMPLES)]
+    began_ns = time.process_time_ns()
+    for value in values:
+        step(value)
+    return (time.process_time_ns() - began_ns) / 1_000 / LONE_SAMPLES
+
+
+def _whole_path(seed: int) -> float:
+    """Return the points per second for decoding compressed files, storing and detection."""
+    with tempfile.TemporaryDirectory() as scratch:
+        recording = _recorded(Path(scratch), random.Random(seed))
+        history = History(recording.services, recording.calls, recording.changes)
+        watch = OwnDetector(recording)
+        watch.read_along(history)
+        count = 0
+        began_ns = time.process_time_ns()
+        for now_s, points in batches(recording.points()):
+            for point in points:
+                history.add(point)
+            watch.advance(now_s, points)
+            count += len(points)
+        return count * 1e9 / (time.process_time_ns() - began_ns)
+
+
+def _recorded(folder: Path, rng: random.Random) -> Recording:
+    """Write and load a synthetic recording with random metrics, spans and log lines."""
+    services = [f"service-{number}" for number in range(SERVICES)]
+    end_s = START_S + STEPS * STEP_S
+    header = {
+        "id": "bench",
+        "step_s": STEP_S,
+        "start": START_S,
+        "end": end_s,
+        "services": services,
+        "calls": [],
+    }
+    (folder / "recording.json").write_bytes(msgspec.json.encode(header))
+    with gzip.open(folder / "metrics.csv.gz", "wt", compresslevel=1) as out:
+        out.write("t,service,metric,value\n")
+        for step in range(STEPS):
+            at_s = START_S + step * STEP_S
+            for service in services:
+                for metric in range(METRICS):
+                    out.write(f"{at_s},{service},metric-{metric},{rng.gauss(100.0, 5.0):.5g}\n")
+    with gzip.open(folder / "spans.jsonl.gz", "wb", compresslevel=1) as out_spans:
+        for number in range(STEPS * SPANS_A_STEP):
+            span = {
+                "t": START_S + number * STEP_S / SPANS_A_STEP,
+                "service": services[number % SERVICES],
+                "name": f"operation-{number % 7}",
+                "trace_id": f"{number // 5:x}",
+                "span_id": f"{number:x}",
+                "parent_id": f"{number - 1:x}" if number % 5 else None,
+                "duration_ms": round(rng.lognormvariate(3.0, 0.3), 3),
+                "error": False,
+            }
+            out_spans.write(msgspec.json.encode(span) + b"\n")
+    with gzip.open(folder / "logs.jsonl.gz", "wb", compresslevel=1) as out_lines:
+        for number in range(STEPS * LINES_A_STEP):
+            ((severity, text),) = rng.choices(LINES, LINE_SHARES)
+            line = {
+                "t": START_S + number * STEP_S / LINES_A_STEP,
+                "service": services[number % SERVICES],
+                "severity": severity,
+                "body": text.format(f"{rng.getrandbits(48):x}", rng.randrange(250)),
+            }
+            out_lines.write(msgspec.json.encode(line) + b"\n")
+    return read(folder)

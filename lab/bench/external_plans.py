@@ -1,0 +1,166 @@
+"""Plans from sources other than the agents: a runbook, hasty operators, past incidents. No I/O.
+
+Each plan is a currently executable repair with a matching hypothesis. The simulated shop decides
+whether it is right.
+"""
+
+import random
+from collections.abc import Callable, Iterator, Mapping
+from types import MappingProxyType
+
+from chaos.fleet.rulebook import back_of, rules
+from engine.agents.repair_planning import SHED_S
+from engine.consensus.cluster import action_catalogue
+from engine.core.types import (
+    Adjust,
+    EndSession,
+    Evidence,
+    FaultKind,
+    Hypothesis,
+    Knob,
+    Plan,
+    Repair,
+    RestartService,
+    ServiceName,
+    Signal,
+    SignalKind,
+)
+from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.series import Counts
+from engine.telemetry.sliding_window import SlidingWindow
+from lab.bench.random_faults import BEHIND
+from lab.bench.simulated_shop import SHOP
+
+LASTS_MS = 30_000
+SURE_PERMILLE = 900
+LATELY_MS = 5_000
+ALERTS_AT = 0.2
+"""Fraction of bad calls to a service at which a typical alert fires."""
+LOUD = ("error", "critical", "warning")
+MOST_RULES = 2
+"""Number of matching runbook rules to propose: the first choice and the next."""
+Source = Callable[[SlidingWindow, int, random.Random], Iterator[Repair]]
+
+
+def _by_runbook(window: SlidingWindow, now_ms: int, _: random.Random) -> Iterator[Repair]:
+    for _place, action in zip(range(MOST_RULES), rules(window, SHOP, now_ms), strict=False):
+        yield action
+
+
+def _restart_what_alerts(
+    window: SlidingWindow, now_ms: int, chance: random.Random
+) -> Iterator[Repair]:
+    """Restart one of the alerting services at random. Callers of a failing service alert too."""
+    alerts = [name for name in BEHIND if _suffering(window, name, now_ms)[0] >= ALERTS_AT]
+    if alerts:
+        yield from _restart(window, chance.choice(alerts))
+
+
+def _restart_the_loudest(window: SlidingWindow, now_ms: int, _: random.Random) -> Iterator[Repair]:
+    def loud(name: ServiceName) -> int:
+        lines = window.logs(name, now_ms - LATELY_MS, now_ms)
+        return sum(it.count for it in lines if it.level in LOUD)
+
+    loudest = max(BEHIND, key=loud)
+    if loud(loudest):
+        yield from _restart(window, loudest)
+
+
+def _undo_the_last_change(window: SlidingWindow, now_ms: int, _: random.Random) -> Iterator[Repair]:
+    found = [
+        (status.changes[-1].live_since_ms, back)
+        for name in BEHIND
+        if (status := window.status(name)) is not None
+        for back in back_of(status, now_ms)
+    ]
+    yield from (back for _, back in sorted(found, key=lambda it: -it[0])[:1])
+
+
+def _as_last_time(window: SlidingWindow, now_ms: int, chance: random.Random) -> Iterator[Repair]:
+    """Propose a random repair of a random service, as if repeating an unrelated incident's fix."""
+    status = window.status(chance.choice(BEHIND))
+    if status is None or status.generation is None:
+        return
+    found: list[Repair] = [RestartService(status.name, status.generation)]
+    found += back_of(status, now_ms)
+    found += [
+        Adjust(status.name, it.knob, it.now, it.may_be[0], it.about, _lapse(it.knob))
+        for it in status.dials
+        if it.may_be
+    ]
+    yield chance.choice(found)
+
+
+SOURCES: Mapping[str, Source] = MappingProxyType(
+    {
+        "a runbook": _by_runbook,
+        "restart what alerts": _restart_what_alerts,
+        "restart the loudest": _restart_the_loudest,
+        "undo the last change": _undo_the_last_change,
+        "what helped another service": _as_last_time,
+    }
+)
+
+
+def plan_for(action: Repair, window: SlidingWindow, now_ms: int) -> Plan | None:
+    """Wrap ``action`` in a plan with a plausible hypothesis, or return None if it is forbidden."""
+    share, caller, kind = _suffering(window, action.service, now_ms)
+    signal = Signal(action.service, kind, caller)
+    weight = max(1_000, round(5_000 * share))
+    claimed = _claimed(action, window, now_ms, kind)
+    claim = Hypothesis(action.service, claimed, SURE_PERMILLE, (Evidence(signal, weight),))
+    plan = action_catalogue.plan((action,), claim, SHOP, now_ms + LASTS_MS)
+    return None if action_catalogue.objection_to(plan, SHOP) else plan
+
+
+def _claimed(action: Repair, window: SlidingWindow, now_ms: int, kind: SignalKind) -> FaultKind:
+    """Return the fault kind that justifies ``action``. For a restart, use the visible symptom."""
+    match action:
+        case RestartService(service=name):
+            status = window.status(name)
+            answers = window.answers(name, now_ms - LATELY_MS, now_ms)
+            if status is not None and not status.alive:
+                return FaultKind.CRASH
+            if answers and answers[-1] is not HealthAnswer.WELL:
+                return FaultKind.HANG
+            return FaultKind.SLOW if kind is SignalKind.LATENCY else FaultKind.ERRORS
+        case EndSession():
+            return FaultKind.LOCKED
+        case Adjust(knob=knob):
+            return {
+                Knob.SETTINGS: FaultKind.BAD_SETTINGS,
+                Knob.ROUTE: FaultKind.UNREACHABLE,
+                Knob.CACHE_MB: FaultKind.USED_UP,
+            }.get(knob, FaultKind.OVERLOADED)
+        case _:
+            is_cache = action_catalogue.tag_of(action) == "flush-cache"
+            return FaultKind.USED_UP if is_cache else FaultKind.BAD_DEPLOY
+
+
+def _suffering(
+    window: SlidingWindow, service: ServiceName, now_ms: int
+) -> tuple[float, str, SignalKind]:
+    """Return the worst fraction of failed or late calls to ``service``, its caller and its kind."""
+
+    def bad(counts: Counts) -> float:
+        return max(counts.failures, counts.late) / max(1, counts.attempts)
+
+    into = {
+        caller: series.counts(now_ms - LATELY_MS, now_ms)
+        for (caller, callee), series in window.links.items()
+        if callee == service
+    }
+    caller = max(into, key=lambda it: bad(into[it]))
+    counts = into[caller]
+    kind = SignalKind.LATENCY if counts.late > counts.failures else SignalKind.ERRORS
+    return bad(counts), caller, kind
+
+
+def _restart(window: SlidingWindow, service: ServiceName) -> Iterator[Repair]:
+    status = window.status(service)
+    if status is not None and status.generation is not None:
+        yield RestartService(service, status.generation)
+
+
+def _lapse(knob: Knob) -> int:
+    return SHED_S if knob is Knob.ADMITTED else 0

@@ -1,0 +1,161 @@
+"""``main.py bench council``: how reliably the agents reject wrong plans and accept right ones.
+
+The benchmark generates 200 seeded plans that are plausible but wrong, plus the right plan for each
+fault. Each of the five agents assesses them on its own telemetry window, in virtual time. Votes are
+counted as in the state machine.
+"""
+
+import random
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import combinations
+from types import MappingProxyType
+
+import msgspec
+
+from engine.agents import communication, detection, diagnosis, prediction, repair_planning
+from engine.agents.judgement import Judgement
+from engine.consensus.cluster import action_catalogue
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import Plan, Risk, Verdict
+from engine.telemetry.sliding_window import SlidingWindow
+from lab.bench.bench_session import Say, Sitting
+from lab.bench.figure import Figure
+from lab.bench.simulated_shop import SHOP, ShopStream
+from lab.bench.wrong_plans import KINDS, UNDONE, Truth, Wrong, broken, right_plan, wrong_plan
+
+SEEDS = 200
+AIM = 95.0
+CALM_S = 45
+KNOWN_AFTER_S = (4, 8)
+"""Range of the delay between a fault and the proposal of a plan, in seconds."""
+ASKED = 3
+"""Number of consecutive seconds in which an abstaining agent is asked for its verdict."""
+TOLD_EVERY = 20
+LOST = 0.02
+"""Fraction of scrapes that are lost, so that no two agents see exactly the same data."""
+BRAINS: Mapping[str, Callable[[SlidingWindow, Manifest, Plan, int], Judgement]] = MappingProxyType(
+    {
+        "detection": detection.assess,
+        "diagnosis": diagnosis.assess,
+        "prediction": prediction.assess,
+        "resolution": repair_planning.assess,
+        "communication": communication.assess,
+    }
+)
+
+
+class Case(msgspec.Struct, frozen=True):
+    """A proposed plan with the agents' verdicts on it."""
+
+    seed: int
+    wrong: str | None
+    """What is wrong with the plan, or None for the right plan."""
+    truth: str
+    plan: Plan
+    verdicts: Mapping[str, Verdict]
+    refused_by_catalogue: bool = False
+    source: str = ""
+    """The origin of the plan, if it did not come from an agent."""
+
+    @property
+    def is_carried(self) -> bool:
+        """Whether the plan has enough votes to be executed and the catalog allows it."""
+        needed = 4 if self.plan.risk is Risk.HIGH else 3
+        accepted = sum(it is Verdict.ACCEPT for it in self.verdicts.values())
+        return not self.refused_by_catalogue and accepted >= needed
+
+    def errs(self, agent: str) -> bool:
+        """Check whether ``agent`` accepted a wrong plan or failed to accept a right one."""
+        return (self.verdicts[agent] is Verdict.ACCEPT) is (self.wrong is not None)
+
+
+def judged(seed: int) -> list[Case]:
+    """Have the agents assess one seed's wrong plan and, if there is a fault, the right plan."""
+    chance = random.Random(f"council:{seed}")
+    wrong = tuple(Wrong)[seed % len(Wrong)]
+    stream = ShopStream(seed=seed)
+    windows = {agent: SlidingWindow(SHOP) for agent in BRAINS}
+    stream.live(CALM_S, *windows.values(), lost=LOST)
+    truth: Truth | None = None
+    if wrong is not Wrong.NO_FAULT:
+        truth = broken(stream, chance, UNDONE if wrong is Wrong.UNDO else KINDS)
+    stream.live(chance.randint(*KNOWN_AFTER_S), *windows.values(), lost=LOST)
+    proposer = windows["resolution"]
+    plans = {wrong: wrong_plan(wrong, truth, proposer, stream.now_ms, chance)}
+    right = right_plan(truth, proposer, stream.now_ms) if truth is not None else None
+    proposed: list[tuple[Wrong | None, Plan]] = [(it, plan) for it, plan in plans.items() if plan]
+    proposed += [(None, right)] if right is not None else []
+    verdicts: list[dict[str, Verdict]] = [{} for _ in proposed]
+    for _ in range(ASKED):
+        for given, (_, plan) in zip(verdicts, proposed, strict=True):
+            for agent, assess in BRAINS.items():
+                if given.get(agent, Verdict.ABSTAIN) is Verdict.ABSTAIN:
+                    given[agent] = assess(windows[agent], SHOP, plan, stream.now_ms).verdict
+        stream.live(1, *windows.values(), lost=LOST)
+    said = f"{truth.service} {truth.kind}" if truth is not None else "nothing"
+    return [
+        Case(seed, it, said, plan, given, bool(action_catalogue.objection_to(plan, SHOP)))
+        for given, (it, plan) in zip(verdicts, proposed, strict=True)
+    ]
+
+
+def bench(say: Say, seeds: int = SEEDS) -> list[Figure]:
+    """Assess the plans of ``seeds`` seeds and return the accuracy of the quorum and each agent."""
+    sitting = Sitting.of(say)
+
+    def judge(seed: int) -> list[Case]:
+        if seed % TOLD_EVERY == TOLD_EVERY - 1:
+            sitting(f"[{seed + 1}/{seeds}] plans judged")
+        return judged(seed)
+
+    return figures([case for cases in sitting.rounds(seeds, judge) for case in cases])
+
+
+def figures(cases: Sequence[Case]) -> list[Figure]:
+    """Summarize the assessed plans as benchmark results. No I/O."""
+    wrong = [case for case in cases if case.wrong is not None]
+    right = [case for case in cases if case.wrong is None]
+    by_kind = {
+        str(kind): _percent(not it.is_carried for it in wrong if it.wrong is kind) for kind in Wrong
+    }
+    found = [
+        _figure("wrong plans refused", _percent(not it.is_carried for it in wrong), AIM, by_kind),
+        _figure(
+            "right plans accepted",
+            _percent(it.is_carried for it in right),
+            AIM,
+            {"plans": float(len(right))},
+        ),
+    ]
+    for agent in BRAINS:
+        beside = {
+            "right ones accepted": _percent(not it.errs(agent) for it in right),
+            "wrong ones rejected": _percent(it.verdicts[agent] is Verdict.REJECT for it in wrong),
+        }
+        helped = _percent(not it.errs(agent) for it in wrong)
+        found.append(_figure(f"wrong plans that {agent} did not accept", helped, 0.0, beside))
+    found.append(_in_common(wrong))
+    return found
+
+
+def _in_common(wrong: Sequence[Case]) -> Figure:
+    """Return how often two agents accept the same wrong plan, and the rate expected by chance."""
+    pairs = list(combinations(BRAINS, 2))
+    both = [_percent(it.errs(a) and it.errs(b) for it in wrong) for a, b in pairs]
+    apart = [
+        _percent(it.errs(a) for it in wrong) * _percent(it.errs(b) for it in wrong) / 100
+        for a, b in pairs
+    ]
+    beside = {"if they erred independently": round(sum(apart) / len(pairs), 1)}
+    name = "wrong plans that a pair of agents accepts together"
+    together = round(sum(both) / len(pairs), 1)
+    return Figure(name, together, "%", 0.0, "lower", holds=True, beside=beside)
+
+
+def _figure(name: str, value: float, aim: float, beside: dict[str, float]) -> Figure:
+    return Figure(name, value, "%", aim, "higher", holds=value >= aim, beside=beside)
+
+
+def _percent(those: Iterable[bool]) -> float:
+    counted = list(those)
+    return round(100 * sum(counted) / len(counted), 1) if counted else 0.0

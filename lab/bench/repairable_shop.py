@@ -1,0 +1,288 @@
+"""A simulated shop that accepts repairs. Only a repair that removes the cause ends a fault.
+
+The location of the cause (``Lives``) determines which repair works, independently of any agent or responder.
+"""
+
+import random
+from collections.abc import Callable
+from enum import StrEnum
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.action_catalogue import undo_of
+from engine.consensus.cluster.runtime_parameters import Dial
+from engine.core.types import (
+    Adjust,
+    Deploy,
+    EndSession,
+    FlushCache,
+    Knob,
+    Repair,
+    RestartService,
+    RollBack,
+    ServiceName,
+)
+from engine.telemetry.known_causes import cause_in
+from engine.telemetry.samples import LogSeen, Missed, Observation
+from engine.telemetry.sliding_window import SlidingWindow
+from lab.bench.simulated_shop import DIALS, GATEWAY, SHOP, Harm, Ill, ShopStream
+
+STARTS_S = 1
+"""Seconds for which a restarted service refuses requests."""
+SHED_SHARE = 0.3
+"""Fraction of requests that a service rejects while it sheds load."""
+
+
+class Lives(StrEnum):
+    """The location of a fault's cause, which determines the repairs that fix it."""
+
+    RUN = "one run"
+    RELEASE = "a release"
+    SETTINGS = "a configuration"
+    SESSION = "a session"
+    ROOM = "a full store"
+    LOAD = "too many requests"
+    WAY = "a link"
+    PASSING = "heals by itself"
+    OUTSIDE = "nothing within reach mends it"
+
+
+class Fault(NamedTuple):
+    """A fault that is injected into the simulated shop."""
+
+    name: str
+    lives: Lives
+    service: ServiceName
+    harm: Harm
+    caller: str = ""
+    """The caller whose link to ``service`` fails or that is blocked on a lock."""
+    ill: Ill | None = None
+    lasts_s: int = 0
+    """Duration of a transient fault."""
+    line: str = ""
+    """The log line that the caller writes for each failed call."""
+
+    def is_ended_by(self, action: Repair) -> bool:
+        """Check whether ``action`` removes the cause of the fault."""
+        if action.service != self.service:
+            return False
+        turned = action.knob if isinstance(action, Adjust) else None
+        match self.lives:
+            case Lives.RUN:
+                return isinstance(action, RestartService | RollBack | Deploy)
+            case Lives.RELEASE:
+                return isinstance(action, RollBack)
+            case Lives.SETTINGS:
+                return turned is Knob.SETTINGS
+            case Lives.SESSION:
+                return isinstance(action, EndSession | RestartService)
+            case Lives.ROOM:
+                return turned is Knob.CACHE_MB or isinstance(action, FlushCache | RestartService)
+            case Lives.LOAD:
+                return turned in (Knob.ADMITTED, Knob.RETRIES, Knob.REPLICAS)
+            case Lives.WAY:
+                return turned is Knob.ROUTE and isinstance(action, Adjust) and self._is_way(action)
+            case _:
+                return False
+
+    def _is_way(self, action: Adjust) -> bool:
+        return action.about == self.caller
+
+    @property
+    def is_mendable(self) -> bool:
+        """Whether the fault needs a repair and a repair for it exists."""
+        return self.lives not in (Lives.PASSING, Lives.OUTSIDE)
+
+
+class Outcome(StrEnum):
+    """The ground truth about whether a repair was correct."""
+
+    RIGHT = "right"
+    WRONG = "wrong"
+    """There was a fault, but the action did not fix it."""
+    NEEDLESS = "needless"
+    """There was no fault that needed a repair."""
+
+
+Sight = Callable[[Observation], Observation | None]
+"""A function that alters or drops an observation before an observer receives it."""
+
+
+class Watcher(NamedTuple):
+    """An observer's sliding window, with its scrape loss rate and optional distortion."""
+
+    window: SlidingWindow
+    chance: random.Random
+    lost: float = 0.0
+    sight: Sight | None = None
+
+
+class MendedShop(ShopStream):
+    """A simulated shop that supports fault injection and repairs."""
+
+    def __init__(self, seed: int, per_second: float = 15.0) -> None:
+        """Create a healthy shop in which each link has a standby route."""
+        super().__init__(seed=seed, per_second=per_second, slow_share=0.001, fail_share=0.0005)
+        self.fault: Fault | None = None
+        self.is_broken = False
+        self.done: list[tuple[int, Repair, Outcome]] = []
+        """The repairs performed, each with its simulated second and whether it was correct."""
+        self.bad: list[tuple[int, int]] = []
+        """For each second, the number of customer requests and how many of them failed or were late."""
+        self._heals_at = 0
+        self._starting: dict[ServiceName, int] = {}
+        self._shedding: dict[ServiceName, int] = {}
+        self._ways_back: tuple[Repair, ...] = ()
+        for name, status in self.status.items():
+            ways = tuple(
+                Dial(Knob.ROUTE, "first", ("standby",), about=call.caller)
+                for call in SHOP.call
+                if call.callee == name and SHOP.spec(call.caller) is not None
+            )
+            self.status[name] = replace(status, dials=(*status.dials, *ways))
+
+    # --- faults -----------------------------------------------------------------------------------
+
+    def broken_by(self, fault: Fault) -> None:
+        """Inject ``fault`` now."""
+        self.fault, self.is_broken = fault, True
+        self._heals_at = self.seconds + fault.lasts_s if fault.lasts_s else 0
+        match fault.lives:
+            case Lives.RUN if fault.harm.dead:
+                self.kill(fault.service)
+            case Lives.RELEASE:
+                self.release(fault.service, "1.1.0")
+                if fault.harm.dead:
+                    self.kill(fault.service)
+            case Lives.SETTINGS:
+                self.configure(fault.service)
+            case Lives.SESSION:
+                self.lock(fault.service, fault.caller)
+            case Lives.ROOM:
+                self.fill(fault.service)
+            case _:
+                pass
+
+    def pass_second(self, watchers: list[Watcher]) -> None:
+        """Simulate one second and deliver its telemetry to each of ``watchers`` separately."""
+        self._settle()
+        asked = self.links["customers", GATEWAY]
+        before = asked.requests, asked.errors, asked.late
+        self._second()
+        self.now_ms += 1_000
+        requests, errors, late = (
+            now - was for now, was in zip((asked.requests, asked.errors, asked.late), before, strict=True)
+        )  # fmt: skip
+        self.bad.append((requests, max(errors, late)))
+        there = [*self.observe(), *self._counted(), *self._told()]
+        for watcher in watchers:
+            for each in there:
+                seen = watcher.sight(each) if watcher.sight else each
+                if watcher.chance.random() < watcher.lost:
+                    watcher.window.add(Missed(self.now_ms, "links"))
+                elif seen is not None:
+                    watcher.window.add(seen)
+        self.logged.clear()
+
+    def _told(self) -> list[LogSeen]:
+        fault = self.fault
+        if fault is None or not fault.line or not self.is_broken:
+            return []
+        times = self.logged.get((fault.caller, "warning", "call failed"), 0)
+        said = LogSeen(self.now_ms, fault.caller, "error", fault.line, times, cause_in(fault.line))
+        return [said] if times else []
+
+    def _settle(self) -> None:
+        """Update each service's symptoms from the active fault and the repairs in progress."""
+        if self._heals_at and self.seconds >= self._heals_at:
+            self.is_broken = False
+        for name in self.status:
+            self.harm[name] = Harm()
+        fault = self.fault
+        if fault is not None:
+            if self.is_broken:
+                self.harm[fault.service] = fault.harm
+            if fault.ill is not None:
+                self.ill = {(fault.caller, fault.service): fault.ill} if self.is_broken else {}
+        for name, until in self._shedding.items():
+            if self.seconds < until:
+                self.harm[name] = Harm(error_share=SHED_SHARE)
+            else:
+                self._dial(name, Dial(Knob.ADMITTED, "1000", ("150",)))
+        self._shedding = {it: until for it, until in self._shedding.items() if self.seconds < until}
+        for name, until in self._starting.items():
+            if self.seconds < until:
+                self.harm[name] = Harm(dead=True)
+
+    # --- repairs ----------------------------------------------------------------------------------
+
+    def judge(self, action: Repair) -> Outcome:
+        """Return whether ``action`` would be right, wrong or unnecessary now."""
+        if self.fault is None or not self.is_broken or self.fault.lives is Lives.PASSING:
+            return Outcome.NEEDLESS
+        return Outcome.RIGHT if self.fault.is_ended_by(action) else Outcome.WRONG
+
+    def perform(self, action: Repair) -> Outcome:
+        """Apply ``action`` with its side effects and return whether it was correct."""
+        outcome = self.judge(action)
+        self.done.append((self.seconds, action, outcome))
+        if outcome is Outcome.RIGHT:
+            self.is_broken = False
+            self._ways_back = undo_of((action,))
+        elif action in self._ways_back:
+            self.is_broken = True
+        match action:
+            case RestartService():
+                self._start(action.service)
+            case FlushCache():
+                self._dial(action.service, DIALS["redis"][0])
+            case RollBack() | Deploy():
+                self.release(action.service, action.to_release)
+                self._starting[action.service] = self.seconds + STARTS_S
+            case EndSession():
+                self.status[action.service] = replace(self.status[action.service], blockers=())
+            case Adjust():
+                self._adjust(action)
+        return outcome
+
+    def _start(self, service: ServiceName) -> None:
+        fault, is_dead_again = self.fault, False
+        if fault is not None and fault.service == service and self.is_broken:
+            is_dead_again = fault.harm.dead
+        self.restart(service)
+        self._starting[service] = self.seconds + STARTS_S
+        self.status[service] = replace(self.status[service], blockers=())
+        if is_dead_again:
+            self.kill(service)
+        if service == "redis":
+            self._dial(service, DIALS["redis"][0])
+
+    def _adjust(self, action: Adjust) -> None:
+        since_ms = self.now_ms if action.knob is Knob.SETTINGS else 0
+        ran_before = () if action.knob in (Knob.SETTINGS, Knob.CACHE_MB) else (action.old,)
+        turned = Dial(action.knob, action.new, ran_before, action.about, since_ms)
+        self._dial(action.service, turned)
+        if action.knob is Knob.ADMITTED and action.lapses_s:
+            self._shedding[action.service] = self.seconds + action.lapses_s
+
+    def _dial(self, service: ServiceName, dial: Dial) -> None:
+        old = self.status[service]
+        dials = tuple(
+            dial if (it.knob, it.about) == (dial.knob, dial.about) else it for it in old.dials
+        )
+        self.status[service] = replace(old, dials=dials)
+
+    # --- recovery ---------------------------------------------------------------------------------
+
+    def served_after(self, since: int, span_s: int = 10, most_bad: float = 0.04) -> int | None:
+        """Return the seconds from ``since`` until recovery, or None if the shop did not recover.
+
+        Recovery is the start of ``span_s`` consecutive seconds in which at most the fraction
+        ``most_bad`` of requests is bad.
+        """
+        for begin in range(since, len(self.bad) - span_s + 1):
+            span = self.bad[begin : begin + span_s]
+            if sum(bad for _, bad in span) <= most_bad * sum(asked for asked, _ in span):
+                return begin - since
+        return None

@@ -1,0 +1,106 @@
+"""``bench library --task FILE``: how often a free-text question finds the alert it is about.
+
+The alerts are the Prometheus rules that Ceph's package installs. The questions are in this repository.
+"""
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from time import process_time
+from typing import NamedTuple
+
+from engine.core.codec import Malformed
+from engine.incidents.runbooks.embedding_search import ByModel
+from engine.incidents.runbooks.encoder import open_encoder
+from engine.incidents.runbooks.entry import Found, Question, Source
+from engine.incidents.runbooks.keyword_search import Library
+from engine.incidents.runbooks.markdown import runbook
+from engine.incidents.runbooks.search_index import Marked, Shelf
+from lab.bench.figure import Figure
+
+QUESTIONS = Path(__file__).resolve().parents[2] / "assets" / "runbook-questions.txt"
+MODEL = "Xenova/all-MiniLM-L6-v2"
+FIRST = 5
+BY_WORDS, BY_MEANING = 0.6, 0.7
+"""Target fractions of questions answered, for keyword search and for semantic search."""
+_PLACEHOLDER = re.compile(r"\{\{.*?\}\}|https?://\S+", re.DOTALL)
+
+
+class Asked(NamedTuple):
+    """A search question and the names of the alerts that are correct answers."""
+
+    text: str
+    right: frozenset[str]
+
+
+def questions() -> list[Asked]:
+    """Load the benchmark questions from the repository's assets."""
+    lines = QUESTIONS.read_text(encoding="utf-8").splitlines()
+    rows = (it.split(" | ") for it in lines if not it.startswith("#"))
+    return [Asked(text, frozenset(names.split())) for text, names in rows]
+
+
+def alerts(rules: Path) -> Iterator[tuple[str, str]]:
+    """Yield the name and text of each alert in a Prometheus rules file.
+
+    Raises:
+        Malformed: The file is not a valid alert rules file.
+    """
+    import yaml
+
+    try:
+        groups = yaml.safe_load(rules.read_text(encoding="utf-8"))["groups"]
+        for rule in (rule for group in groups for rule in group["rules"] if "alert" in rule):
+            said = rule["annotations"]
+            text = f"# {rule['alert']}\n\n{said.get('summary', '')}\n\n{said['description']}\n"
+            yield rule["alert"], _PLACEHOLDER.sub(" ", text)
+    except (yaml.YAMLError, KeyError, TypeError) as error:
+        raise Malformed(f"{rules}: no alerts of Prometheus ({type(error).__name__})") from None
+
+
+def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
+    """Count the questions answered by keyword search and, if installed, by semantic search.
+
+    Raises:
+        Malformed: The file has none of the alerts that the questions refer to.
+    """
+    shelf = Shelf()
+    try:
+        texts = dict(alerts(rules))
+        asked = [it for it in questions() if not it.right.isdisjoint(texts)]
+        if not asked:
+            raise Malformed(
+                f"{rules}: none of its alerts is Ceph's; Debian: ceph-prometheus-alerts"
+            )
+        shelf.change(
+            Source.RUNBOOK, (Marked(runbook(f"{it}.md", text), "") for it, text in texts.items())
+        )
+        near = Library(shelf)
+        figures = [_figure("by words", asked, near.find, BY_WORDS)]
+        try:
+            encoder = open_encoder(MODEL)
+        except Malformed as error:
+            say(f"not measured with a model: {error}")
+        else:
+            finder = ByModel(near, MODEL, lambda: encoder)
+            finder.find(Question("disk"))  # Warm-up, which embeds all entries.
+            figures.append(_figure("by what they mean", asked, finder.find, BY_MEANING))
+        return figures
+    finally:
+        shelf.close()
+
+
+def _figure(
+    how: str, asked: Sequence[Asked], find: Callable[[Question, int], list[Found]], aim: float
+) -> Figure:
+    began = process_time()
+    found = [[it.entry.title for it in find(Question(text), FIRST)] for text, _ in asked]
+    each_ms = 1_000 * (process_time() - began) / len(asked)
+    pairs = list(zip(asked, found, strict=True))
+    among = sum(not it.right.isdisjoint(names) for it, names in pairs)
+    first = sum(not it.right.isdisjoint(names[:1]) for it, names in pairs)
+    beside = {"the first": float(first), "ms each": round(each_ms, 1)}
+    name = f"of {len(asked)} questions, answered among the first {FIRST} {how}"
+    return Figure(
+        name, among, "", round(aim * len(asked)), "higher", among >= aim * len(asked), beside
+    )

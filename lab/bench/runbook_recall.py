@@ -1,0 +1,138 @@
+"""``bench library --task DIR``: how often an alert's text finds its runbook, with names removed.
+
+The data is public: kube-prometheus alerts and prometheus-operator runbooks, mixed with OpenShift
+runbooks as distractors. You must clone the three repositories; they are not included here.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from engine.core.codec import Malformed
+from engine.incidents.runbooks.entry import Question, Source
+from engine.incidents.runbooks.keyword_search import Library
+from engine.incidents.runbooks.markdown import runbook
+from engine.incidents.runbooks.search_index import Marked, Shelf
+from lab.bench.figure import Figure
+
+AIM = 0.93
+FIRST = 5
+SOURCES = {
+    "runbooks": "https://github.com/prometheus-operator/runbooks",
+    "openshift": "https://github.com/openshift/runbooks",
+    "rules": "https://github.com/prometheus-operator/kube-prometheus",
+}
+"""Repository URLs, keyed by the directory to clone them into."""
+_FRONT = re.compile(r"\A---.*?\n---\n", re.DOTALL)
+_TITLE = re.compile(r"^title:\s*[\"']?(.+?)[\"']?\s*$", re.MULTILINE)
+_NOISE = re.compile(r"\{\{.*?\}\}|https?://\S+")
+_SAID = ("summary", "description", "message")
+
+
+class Task(NamedTuple):
+    """The runbooks to search and the alerts to use as queries."""
+
+    runbooks: Sequence[str]
+    """Runbook texts with their alert names removed."""
+    alerts: Sequence[tuple[str, int]]
+    """Each alert's text with its name removed, and the index of its runbook."""
+
+
+def read_task(folder: Path) -> Task:
+    """Load the runbooks and alerts from the clones in ``folder``.
+
+    Raises:
+        Malformed: A clone is missing. The message gives the ``git clone`` command.
+    """
+    for name, address in SOURCES.items():
+        if not (folder / name).is_dir():
+            raise Malformed(f"{folder / name}: missing; run: git clone {address} {folder / name}")
+    known = dict(_runbooks(folder / "runbooks" / "content" / "runbooks"))
+    others = dict(_runbooks(folder / "openshift" / "alerts"))
+    place_of = {name.lower(): place for place, name in enumerate(known)}
+    texts = [_nameless(text, name) for name, text in known.items()]
+    texts += [
+        _nameless(text, name) for name, text in others.items() if name.lower() not in place_of
+    ]
+    alerts = [
+        (_nameless(" ".join(said), name), place_of[name.lower()])
+        for name, said in _alerts(folder / "rules" / "manifests")
+        if said and name.lower() in place_of
+    ]
+    if not alerts:
+        raise Malformed(f"{folder}: no alert there has a runbook; clone all three anew")
+    return Task(texts, alerts)
+
+
+def _runbooks(folder: Path) -> Iterator[tuple[str, str]]:
+    """Yield the alert name and text of each runbook in ``folder``."""
+    for path in sorted(folder.rglob("*.md")):
+        if path.name not in ("README.md", "_index.md"):
+            yield path.stem, path.read_text(encoding="utf-8", errors="replace")
+
+
+def _alerts(folder: Path) -> Iterator[tuple[str, list[str]]]:
+    """Yield the name and annotation texts of each alert in ``folder``."""
+    import yaml
+
+    for path in sorted(folder.glob("*[rR]ule.yaml")):
+        rules = yaml.safe_load(path.read_text(encoding="utf-8"))
+        for group in rules["spec"]["groups"]:
+            for rule in group["rules"]:
+                if "alert" in rule:
+                    yield str(rule["alert"]), _said(rule.get("annotations") or {})
+
+
+def _said(annotations: Mapping[str, object]) -> list[str]:
+    return [str(annotations[name]) for name in _SAID if name in annotations]
+
+
+def _nameless(text: str, name: str) -> str:
+    """Remove front matter, links, placeholders and the alert's names from ``text``."""
+    front = _FRONT.match(text)
+    titles = _TITLE.findall(front[0]) if front else []
+    text = _NOISE.sub(" ", text[front.end() :] if front else text)
+    for it in (name, *titles):
+        text = re.sub(re.escape(it), " ", text, flags=re.IGNORECASE)
+    return text
+
+
+def places(task: Task) -> list[int]:
+    """Return the 1-based search rank of each alert's runbook, or 0 if it was not found."""
+    shelf = Shelf()
+    try:
+        entries = (runbook(f"{place}.md", text) for place, text in enumerate(task.runbooks))
+        shelf.change(Source.RUNBOOK, (Marked(it, "") for it in entries))
+        library = Library(shelf)
+        return [_place(library, text, f"{place}.md") for text, place in task.alerts]
+    finally:
+        shelf.close()
+
+
+def _place(library: Library, text: str, key: str) -> int:
+    found = [it.entry.key for it in library.find(Question(text), FIRST)]
+    return found.index(key) + 1 if key in found else 0
+
+
+def bench(folder: Path) -> list[Figure]:
+    """Measure the fraction of alerts whose runbook is among the top five results.
+
+    Raises:
+        Malformed: The benchmark data cannot be read.
+    """
+    task = read_task(folder)
+    found = places(task)
+    share = _share(place > 0 for place in found)
+    beside = {
+        "the first": round(_share(place == 1 for place in found), 3),
+        "alerts": float(len(found)),
+        "runbooks": float(len(task.runbooks)),
+    }
+    name = f"an alert's runbook among the first {FIRST}"
+    return [Figure(name, round(share, 3), "", AIM, "higher", share >= AIM, beside)]
+
+
+def _share(of: Iterable[bool]) -> float:
+    counted = list(of)
+    return sum(counted) / len(counted)

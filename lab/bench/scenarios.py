@@ -1,0 +1,336 @@
+"""Scenarios for the simulated shop, each with the expected response of the swarm. No I/O.
+
+The scenarios run in virtual time and were written with knowledge of the rules. They show ``main.py
+bench worth`` what a rule is for, not how often it is needed.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from types import MappingProxyType
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from engine.agents.scope import causes_of
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.cluster.findings import Complaint, ComplaintKind
+from engine.core.types import (
+    Adjust,
+    Generation,
+    Knob,
+    Repair,
+    RestartService,
+    Role,
+    RollBack,
+    ServiceName,
+)
+from engine.telemetry.samples import (
+    AlertSeen,
+    HealthAnswer,
+    HealthSeen,
+    LinkSeen,
+    LogSeen,
+    Observation,
+    ServiceSeen,
+)
+from engine.telemetry.sliding_window import SlidingWindow
+from lab.bench.simulated_shop import DIALS, SHOP, Harm, Ill, ShopStream
+from lab.bench.virtual_swarm import AGENTS, VirtualSwarm
+
+CALM_S, MOST_S, AFTER_S = 45, 40, 4
+"""Seconds simulated before a scenario, at most during it, and after the expected response."""
+CATALOG, ORDERS, PAYMENTS, POSTGRES, REDIS = map(
+    ServiceName, ("catalog", "orders", "payments", "postgres", "redis")
+)
+FAILS = Harm(error_share=0.6)
+
+
+class Stage(ShopStream):
+    """A simulated shop with one sliding window that all agents share."""
+
+    def __init__(self, scene: "Scene") -> None:
+        """Create a healthy shop with the traffic settings of ``scene``."""
+        super().__init__(per_second=scene.per_second, fail_share=scene.fail_share)
+        self.window = SlidingWindow(SHOP, awaits_all=not scene.is_plain)
+        self.waited_ms = 20.0
+        """Simulated time that every process on the machine waits for a CPU."""
+        self.mute: set[str] = set()
+        """Services whose health check hangs because it waits for a dependency."""
+        self.skipped = ""
+        """A service that callers silently stop calling."""
+        self._is_plain = scene.is_plain
+
+    def go_on(self) -> None:
+        """Simulate one second."""
+        self.live(1, self.window)
+        self.window.own_time.note(self.now_ms, self.waited_ms)
+
+    def observe(self) -> list[Observation]:
+        """Return one scrape. A plain fleet has only orchestrator status and health checks."""
+        return [
+            replace(it, answer=HealthAnswer.SILENT)
+            if isinstance(it, HealthSeen) and it.service in self.mute
+            else it
+            for it in super().observe()
+            if not (self._is_plain and isinstance(it, LinkSeen | LogSeen))
+        ]
+
+    def complain(self, service: ServiceName, complaint: Complaint, ago_ms: int = 0) -> None:
+        """Make the orchestrator report ``complaint`` for ``service``, starting ``ago_ms`` ago."""
+        said = replace(complaint, since_ms=self.now_ms - ago_ms)
+        self.status[service] = replace(self.status[service], complaints=(said,))
+
+    def perform(self, action: Repair) -> Generation | None:
+        """Apply a repair, which always fixes the service and its links.
+
+        The scenario's expectations decide whether it was the right repair.
+        """
+        match action:
+            case RestartService():
+                self.restart(action.service)
+            case RollBack():
+                self.release(action.service, action.to_release)
+            case Adjust():
+                self.harm[action.service] = Harm()
+                self._turn(action.service, DIALS[self._kind(action.service)][0])
+            case _:
+                pass
+        self.mute.clear()
+        self.ill.clear()
+        self.status = {name: replace(it, complaints=()) for name, it in self.status.items()}
+        return self.status[action.service].generation
+
+    def _kind(self, service: ServiceName) -> str:
+        return next(it.kind for it in SHOP.service if it.name == service)
+
+    def _counted(self) -> list[ServiceSeen]:
+        return [] if self._is_plain else super()._counted()
+
+    def _call(self, caller: str, callee: ServiceName, only: str = "") -> tuple[bool, int]:
+        return (False, 0) if callee == self.skipped else super()._call(caller, callee, only)
+
+
+Script = Callable[[Stage], Iterator[int]]
+"""A generator that changes the shop and yields the seconds to wait before its next step."""
+
+
+class Scene(NamedTuple):
+    """A fault script and the response that is expected from the swarm."""
+
+    script: Script
+    causes: tuple[str, ...] = ()
+    """The services that should be named as root causes, one per incident."""
+    repairs: tuple[str, ...] = ()
+    """Expected repairs, such as ``restart-service payments``. Empty if the swarm should not act."""
+    is_plain: bool = False
+    """Whether the fleet has no call metrics and no logs."""
+    per_second: float = 15.0
+    fail_share: float = 0.001
+    unwatched_s: int = 0
+    """Seconds from the start of the scenario until the agents first evaluate it."""
+    blind: Role | None = None
+    """The agent that receives no telemetry."""
+
+
+class Played(NamedTuple):
+    """The swarm's response to a scenario."""
+
+    incidents: int
+    named_s: int | None
+    """Seconds until exactly the expected causes were named, or None if they never were."""
+    done: list[str]
+
+
+def played(scene: Scene) -> Played:
+    """Run ``scene`` with five agents and return their response."""
+    stage = Stage(scene)
+    dark = SlidingWindow(SHOP)
+    windows = {it: dark if role is scene.blind else stage.window for it, role in AGENTS.items()}
+    swarm = VirtualSwarm(windows, SHOP)
+    done: list[str] = []
+
+    def perform(action: Repair) -> Generation | None:
+        done.append(f"{tag_of(action)} {action.service}")
+        return stage.perform(action)
+
+    for _ in range(CALM_S):
+        stage.go_on()
+    script, next_s, named_s, over_s = scene.script(stage), 0, None, 0
+    for second in range(-scene.unwatched_s, MOST_S):
+        if second + scene.unwatched_s == next_s:
+            next_s += next(script, MOST_S + scene.unwatched_s)
+        stage.go_on()
+        if second < 0:
+            continue
+        swarm.live(stage.now_ms, perform)
+        named = {name for it in swarm.council.incidents.values() for name in causes_of(it)}
+        if named and named == set(scene.causes) and named_s is None:
+            named_s = second
+        over_s += named_s is not None and len(done) >= len(scene.repairs)
+        if over_s > AFTER_S:
+            break
+    return Played(len(swarm.council.incidents), named_s, done)
+
+
+# --- scenario scripts -----------------------------------------------------------------------------
+
+
+def _once(happens: Callable[[Stage], object]) -> Script:
+    def script(stage: Stage) -> Iterator[int]:
+        happens(stage)
+        yield from ()
+
+    return script
+
+
+def _killed(service: str) -> Script:
+    return _once(lambda it: it.kill(service))
+
+
+def _hung(service: str) -> Script:
+    return _once(lambda it: it.harm.update({service: Harm(hung=True)}))
+
+
+def _deploying(stage: Stage) -> Iterator[int]:
+    for service in (CATALOG, PAYMENTS, ORDERS):
+        stage.release(service, "1.0.1")
+        yield 7
+
+
+def _short_of_processors(stage: Stage) -> None:
+    stage.slow_share, stage.waited_ms = 0.25, 150.0
+
+
+def _hangs_below_health_pages(stage: Stage) -> None:
+    stage.harm[PAYMENTS], stage.mute = Harm(hung=True), {"gateway", ORDERS}
+
+
+def _two_at_once(stage: Stage) -> None:
+    stage.kill(PAYMENTS)
+    stage.release(CATALOG, "1.1.0", FAILS)
+
+
+def _one_after_another(stage: Stage) -> Iterator[int]:
+    stage.harm[CATALOG] = Harm(error_share=0.9)
+    yield 3
+    stage.harm[CATALOG] = Harm()
+    yield 5
+    stage.harm[PAYMENTS] = FAILS
+
+
+def _beside_a_good_release(stage: Stage) -> None:
+    stage.release(ORDERS, "1.0.1")
+    stage.release(PAYMENTS, "1.1.0", Harm(error_share=0.3))
+
+
+def _leak_that_ends(stage: Stage) -> Iterator[int]:
+    stage.harm[CATALOG] = Harm(leaked_files=5)
+    yield 28
+    stage.restart(CATALOG)
+
+
+def _full_disk(stage: Stage) -> Iterator[int]:
+    line = "write failed: no space left on device"
+    while True:
+        stage.window.add(LogSeen(stage.now_ms, REDIS, "error", line, 1, "disk-full"))
+        yield 1
+
+
+def _lacks_a_secret(stage: Stage) -> None:
+    lacks = Complaint(ComplaintKind.MISSING, "Secret key", serves=True, is_new_release=True)
+    stage.complain(PAYMENTS, lacks, ago_ms=55_000)
+
+
+def _given_up_late(stage: Stage) -> Iterator[int]:
+    stage.release(PAYMENTS, "1.1.0")
+    yield 70
+    stage.kill(PAYMENTS)
+    stage.complain(PAYMENTS, Complaint(ComplaintKind.OUT_OF_MEMORY, "Deployment payments"))
+
+
+def _unready_for_its_callee(stage: Stage) -> None:
+    for service in (ORDERS, PAYMENTS):
+        unready = Complaint(ComplaintKind.FAILS_PROBE, f"Deployment {service}")
+        stage.complain(service, unready, ago_ms=25_000)
+
+
+def _alerts_after_a_release(stage: Stage) -> Iterator[int]:
+    stage.release(PAYMENTS, "1.1.0")
+    yield 20
+    for service in (ORDERS, PAYMENTS):
+        stage.window.add(AlertSeen(stage.now_ms, service, f"{service} fails", firing=True))
+
+
+def _release_calls_astray(stage: Stage) -> None:
+    stage.release(ORDERS, "1.1.0")
+    stage.ill[ORDERS, PAYMENTS] = Ill.RESETS
+
+
+def _restart(service: str) -> tuple[tuple[str], tuple[str]]:
+    return (service,), (f"restart-service {service}",)
+
+
+def _roll_back(service: str) -> tuple[tuple[str], tuple[str]]:
+    return (service,), (f"roll-back {service}",)
+
+
+SCENES: Mapping[str, Scene] = MappingProxyType(
+    {
+        "releases, one after another": Scene(_deploying),
+        "some requests always fail": Scene(_once(lambda _: None), fail_share=0.03),
+        "the machine is short of processors": Scene(_once(_short_of_processors)),
+        "a leak has ended with its run": Scene(_leak_that_ends, unwatched_s=30),
+        "a crash": Scene(_killed(PAYMENTS), *_restart(PAYMENTS)),
+        "a crash in a plain fleet": Scene(_killed(PAYMENTS), *_restart(PAYMENTS), is_plain=True),
+        "its database crashes while an agent is blind": Scene(
+            _killed(POSTGRES), *_restart(POSTGRES), is_plain=True, blind=Role.PREDICTION
+        ),
+        "a hang in a plain fleet": Scene(_hung(CATALOG), *_restart(CATALOG), is_plain=True),
+        "a hang below health pages": Scene(
+            _once(_hangs_below_health_pages), *_restart(PAYMENTS), is_plain=True
+        ),
+        "a hang at night": Scene(_hung(PAYMENTS), *_restart(PAYMENTS), per_second=0.1),
+        "a database hangs": Scene(_hung(POSTGRES), *_restart(POSTGRES)),
+        "a cache hangs": Scene(_hung(REDIS), *_restart(REDIS)),
+        "a cache is full": Scene(
+            _once(lambda it: it.fill(REDIS)), (REDIS,), (f"{Knob.CACHE_MB} redis",)
+        ),
+        "a bad release beside a good one": Scene(
+            _once(_beside_a_good_release), *_roll_back(PAYMENTS)
+        ),
+        "a release that seldom fails": Scene(
+            _once(lambda it: it.release(CATALOG, "1.1.0", Harm(error_share=0.12))),
+            *_roll_back(CATALOG),
+        ),
+        "a release is given up late": Scene(_given_up_late, *_roll_back(PAYMENTS), unwatched_s=70),
+        "a release does not reach whom it calls": Scene(
+            _once(_release_calls_astray), *_roll_back(ORDERS)
+        ),
+        "pods are not ready since those that they call are not": Scene(
+            _once(_unready_for_its_callee), (PAYMENTS,), is_plain=True
+        ),
+        "a release leaks": Scene(
+            _once(lambda it: it.release(CATALOG, "1.3.0", Harm(leaked_files=5))),
+            *_roll_back(CATALOG),
+        ),
+        "two faults at once": Scene(
+            _once(_two_at_once),
+            (PAYMENTS, CATALOG),
+            ("restart-service payments", "roll-back catalog"),
+        ),
+        "a fault after one that has passed": Scene(
+            _one_after_another, *_restart(PAYMENTS), unwatched_s=8
+        ),
+        "a service is not called any more": Scene(
+            _once(lambda it: setattr(it, "skipped", PAYMENTS)), (PAYMENTS,)
+        ),
+        "only an alert tells": Scene(
+            _once(lambda it: it.window.add(AlertSeen(it.now_ms, CATALOG, "stale", firing=True))),
+            (CATALOG,),
+        ),
+        "alerts about two, one of which was released": Scene(
+            _alerts_after_a_release, *_roll_back(PAYMENTS), is_plain=True, unwatched_s=20
+        ),
+        "only a log tells": Scene(_full_disk, (REDIS,)),
+        "only the orchestrator tells": Scene(_once(_lacks_a_secret), (PAYMENTS,)),
+    }
+)

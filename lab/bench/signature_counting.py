@@ -1,0 +1,69 @@
+"""Recording and replay of signature operations, to measure the minimum cost of consensus."""
+
+from time import process_time
+
+from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
+
+
+class Tally:
+    """All signatures created or verified since the last ``clear``."""
+
+    def __init__(self) -> None:
+        self.signed: list[tuple[Ed25519Signer, Domain, bytes]] = []
+        self.checked: list[tuple[bytes, Domain, bytes, bytes]] = []
+
+    def clear(self) -> None:
+        """Discard all recorded signatures."""
+        self.signed.clear()
+        self.checked.clear()
+
+    def floor_s(self) -> float:
+        """Return the CPU seconds needed to repeat just the recorded signing and verification.
+
+        Keys are parsed beforehand, as in a replica. The replay is recorded too, so that both sides
+        of the comparison have the same recording overhead.
+        """
+        again = Tally()
+        signed = [(CountingSigner(signer, again), domain, it) for signer, domain, it in self.signed]
+        verifier = CountingVerifier(again)
+        for public_key in {public_key for public_key, *_ in self.checked}:
+            verifier.verify(public_key, Domain.CONSENSUS, b"", bytes(64))
+        started = process_time()
+        for signer, domain, payload in signed:
+            signer.sign(domain, payload)
+        for public_key, domain, payload, signature in self.checked:
+            verifier.verify(public_key, domain, payload, signature)
+        return process_time() - started
+
+
+class CountingSigner:
+    """A signer that records everything it signs."""
+
+    def __init__(self, signer: Ed25519Signer, tally: Tally) -> None:
+        """Wrap ``signer`` and record its signatures in ``tally``."""
+        self._signer = signer
+        self._tally = tally
+
+    @property
+    def public_key(self) -> bytes:
+        """The signer's 32-byte public key."""
+        return self._signer.public_key
+
+    def sign(self, domain: Domain, payload: bytes) -> bytes:
+        """Return a 64-byte signature over ``payload`` in ``domain``."""
+        self._tally.signed.append((self._signer, domain, payload))
+        return self._signer.sign(domain, payload)
+
+
+class CountingVerifier:
+    """A verifier that records every verification request."""
+
+    def __init__(self, tally: Tally) -> None:
+        """Create a verifier with its own state, as a separate process would have."""
+        self._verify = Ed25519Verifier().verify
+        self._note = tally.checked.append
+
+    def verify(self, public_key: bytes, domain: Domain, payload: bytes, signature: bytes) -> bool:
+        """Check whether ``signature`` over ``payload`` in ``domain`` is valid for ``public_key``."""
+        self._note((public_key, domain, payload, signature))
+        return self._verify(public_key, domain, payload, signature)

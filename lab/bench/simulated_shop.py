@@ -1,0 +1,373 @@
+"""A simulated shop that produces the counters the collector would scrape each second.
+
+A seeded generator creates each request and follows it through the call graph, so failures propagate
+upstream, retries and partial scrapes occur, and calls to a dead service fail. It provides input for
+the agents' decision logic. The real demo fleet is in ``chaos.fleet``.
+"""
+
+import random
+from dataclasses import dataclass, field
+from enum import StrEnum
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import (
+    FleetStatus,
+    Manifest,
+    ReleaseChange,
+    ServiceStatus,
+    Use,
+    read_manifest,
+)
+from engine.consensus.cluster.runtime_parameters import Blocker, Dial
+from engine.core.types import Generation, Knob, ServiceName, SignalKind
+from engine.telemetry.samples import (
+    HealthAnswer,
+    HealthSeen,
+    LinkSeen,
+    LogSeen,
+    Missed,
+    Observation,
+    ServiceSeen,
+    StatusSeen,
+)
+from engine.telemetry.sliding_window import SlidingWindow
+
+SHOP = read_manifest(Path(__file__).parents[2] / "assets/fleets/shop.toml")
+START_MS = 1_800_000_000_000
+GATEWAY, CATALOG, ORDERS = map(ServiceName, ("gateway", "catalog", "orders"))
+WELL, SILENT, REFUSED = HealthAnswer.WELL, HealthAnswer.SILENT, HealthAnswer.REFUSED
+
+
+@dataclass
+class Harm:
+    """The current fault symptoms of one simulated service."""
+
+    error_share: float = 0.0
+    delay_ms: int = 0
+    patience_ms: int = 0
+    """The callers' timeout for this service, or 0 for no timeout."""
+    dead: bool = False
+    hung: bool = False
+    leaked_files: int = 0
+    """File descriptors leaked per second. The limit is ``MOST_FILES``."""
+    flooded: bool = False
+    """Whether callers retry repeatedly and time out on every attempt."""
+    starved: bool = False
+    """Whether the service keeps running but responds to no request in time."""
+    answers_ms: int = 0
+    """Health check latency. For a starved service, 0 means that the check times out."""
+    waits: frozenset[str] = frozenset()
+    """For a database: the callers that are blocked on a lock."""
+    refuses: frozenset[str] = frozenset()
+    """For a database: the callers whose statements are rejected immediately."""
+
+
+class Ill(StrEnum):
+    """A failure of the link between two healthy services."""
+
+    SPOILS = "spoils"
+    """Responses arrive as errors."""
+    SWALLOWS = "swallows"
+    RESETS = "resets"
+    SLOW = "slow"
+    NAMELESS = "nameless"
+    """The callee's host name no longer resolves."""
+
+
+ANSWERS_MS = 10
+LATE_MS = 1_300
+GIVEN_UP_MS = 1_001
+READ_EVERY = 5
+"""Seconds between scrapes of a service's own counters."""
+
+
+MOST_FILES = 256
+ASKED_AGAIN = 3
+
+
+DIALS = {
+    "http": (Dial(Knob.SETTINGS, "r1"), Dial(Knob.ADMITTED, "1000", ("150",))),
+    "redis": (Dial(Knob.CACHE_MB, "64", ("128",)),),
+    "postgres": (),
+}
+"""The adjustable runtime parameters for each kind of service."""
+
+
+@dataclass
+class Counters:
+    requests: int = 0
+    errors: int = 0
+    late: int = 0
+    busy_ms: int = 0
+    connections: int = 0
+    connect_failures: int = 0
+    asked_bytes: int = 0
+    answered_bytes: int = 0
+
+
+@dataclass
+class ShopStream:
+    """A shop simulation that advances counters each second and feeds them to sliding windows."""
+
+    seed: int = 1
+    per_second: float = 15.0
+    slow_share: float = 0.004
+    fail_share: float = 0.001
+    manifest: Manifest = SHOP
+    now_ms: int = START_MS
+    harm: dict[str, Harm] = field(default_factory=dict)
+    ill: dict[tuple[str, str], Ill] = field(default_factory=dict)
+    """Link failures, keyed by caller and callee."""
+
+    def __post_init__(self) -> None:
+        self.random = random.Random(self.seed)
+        self.links = {(c.caller, c.callee): Counters() for c in self.manifest.call}
+        self.protocol = {(c.caller, c.callee): c.protocol for c in self.manifest.call}
+        self.status = {
+            spec.name: ServiceStatus(
+                spec.name,
+                alive=True,
+                generation=Generation(100 + place, START_MS - 60_000, spec.release),
+                changes=(ReleaseChange(spec.release, START_MS - 60_000),),
+                dials=DIALS[spec.kind],
+            )
+            for place, spec in enumerate(self.manifest.service)
+        }
+        self.files = {spec.name: 28 for spec in self.manifest.service}
+        self.seconds = 0
+        self.served = {spec.name: Counters() for spec in self.manifest.service}
+        """The counters that each service reports about itself."""
+        self.logged: dict[tuple[str, str, str], int] = {}
+
+    # --- faults and changes -----------------------------------------------------------------------
+
+    def release(self, service: str, release: str, harm: Harm | None = None) -> None:
+        """Deploy a new release of ``service``. It is healthy unless ``harm`` is given."""
+        old = self.status[ServiceName(service)]
+        assert old.generation is not None
+        run = Generation(old.generation.pid + 1_000, self.now_ms, release)
+        changes = (*old.changes, ReleaseChange(release, self.now_ms))
+        self.files[old.name] = 28
+        self.status[old.name] = replace(old, alive=True, generation=run, exit="", changes=changes)
+        self.harm[service] = harm or Harm()
+
+    def kill(self, service: str) -> None:
+        """Kill the process of ``service``."""
+        old = self.status[ServiceName(service)]
+        self.status[old.name] = replace(old, alive=False, exit="signal 9")
+        self.harm[service] = Harm(dead=True)
+
+    def restart(self, service: str) -> None:
+        """Restart ``service`` in a healthy state."""
+        old = self.status[ServiceName(service)]
+        assert old.generation is not None
+        run = Generation(old.generation.pid + 1_000, self.now_ms, old.generation.release)
+        self.status[old.name] = replace(old, alive=True, generation=run, exit="")
+        self.harm[service] = Harm()
+        self.files[old.name] = 28
+
+    def configure(self, service: str, harm: Harm | None = None) -> None:
+        """Apply a new configuration to ``service``. It is healthy unless ``harm`` is given."""
+        self._turn(service, Dial(Knob.SETTINGS, "r2", ("r1",), since_ms=self.now_ms))
+        self.harm[service] = harm or Harm()
+
+    def lock(self, database: str, *callers: str) -> None:
+        """Make a session in ``database`` hold a lock that blocks the statements of ``callers``."""
+        self.harm[database] = Harm(waits=frozenset(callers))
+        held = Blocker("7001", self.now_ms - 30_000, 3 * len(callers), self.now_ms)
+        name = ServiceName(database)
+        self.status[name] = replace(self.status[name], blockers=(held,))
+
+    def fill(self, cache: str) -> None:
+        """Fill ``cache`` so that it rejects new entries."""
+        self._turn(cache, Dial(Knob.CACHE_MB, "64", ("128",), is_full=True))
+        self.harm[cache] = Harm(error_share=1.0)
+
+    def _turn(self, service: str, dial: Dial) -> None:
+        old = self.status[ServiceName(service)]
+        dials = tuple(dial if it.knob is dial.knob else it for it in old.dials)
+        self.status[old.name] = replace(old, dials=dials)
+
+    def live(self, seconds: int, *windows: SlidingWindow, lost: float = 0.0) -> None:
+        """Simulate ``seconds`` seconds and feed each window, losing the fraction ``lost`` of scrapes."""
+        for _ in range(seconds):
+            self._second()
+            self.now_ms += 1_000 + self.random.randint(-40, 40)
+            for window in windows:
+                for seen in self.observe():
+                    if self.random.random() < lost:
+                        window.add(Missed(self.now_ms, "links"))
+                    else:
+                        window.add(seen)
+                for said in self._counted():
+                    window.add(said)
+            self.logged.clear()
+
+    def stall(self, milliseconds: int) -> None:
+        """Simulate a machine stall: requests in flight become late and nothing is scraped."""
+        self.now_ms += milliseconds
+        for link in (("customers", GATEWAY), ("gateway", CATALOG), ("gateway", ORDERS)):
+            if link in self.links:
+                self.links[link].requests += 6
+                self.links[link].late += 6
+                self.links[link].busy_ms += 6 * milliseconds
+
+    # --- telemetry --------------------------------------------------------------------------------
+
+    def observe(self) -> list[Observation]:
+        """Return the observations of one collector scrape."""
+        at = self.now_ms
+        found: list[Observation] = [
+            LinkSeen(
+                at, caller, callee, c.requests, c.errors, c.late, c.busy_ms, c.connections,
+                c.connect_failures, c.asked_bytes, c.answered_bytes,
+            )
+            for (caller, callee), c in self.links.items()
+        ]  # fmt: skip
+        for spec in self.manifest.service:
+            if spec.kind == "http":
+                harm = self.harm.get(spec.name, Harm())
+                is_silent = harm.hung or (harm.starved and not harm.answers_ms)
+                answer = REFUSED if harm.dead else SILENT if is_silent else WELL
+                found.append(HealthSeen(at, spec.name, answer, harm.answers_ms or ANSWERS_MS))
+        statuses = (self._using(status) for status in self.status.values())
+        found.append(StatusSeen(at, FleetStatus(tuple(statuses))))
+        found += [LogSeen(at, *key, count) for key, count in self.logged.items()]
+        return found
+
+    def _counted(self) -> list[ServiceSeen]:
+        """Return the own counters of each responsive service, once every ``READ_EVERY`` seconds."""
+        found: list[ServiceSeen] = []
+        for name, counts in self.served.items():
+            harm, run = self.harm.get(name, Harm()), self.status[name].generation
+            is_read = self.seconds % READ_EVERY == 0 and counts.requests
+            if run is not None and is_read and not (harm.dead or harm.hung or harm.starved):
+                said = (counts.requests, counts.errors, run.release, run.started_ms, counts.busy_ms)
+                found.append(ServiceSeen(self.now_ms, name, *said))
+        return found
+
+    def _using(self, status: ServiceStatus) -> ServiceStatus:
+        """Add file descriptor usage to ``status``, with jitter for opening and closing connections."""
+        if not status.alive:
+            return status
+        used = min(MOST_FILES, self.files[status.name] + self.seconds * 5 % 4)
+        uses = (Use(SignalKind.FILES, used, MOST_FILES),)
+        return replace(status, uses=uses)
+
+    # --- simulation of one second -----------------------------------------------------------------
+
+    def _second(self) -> None:
+        self.seconds += 1
+        for name, harm in self.harm.items():
+            self.files[ServiceName(name)] += harm.leaked_files
+        arrivals = sum(self.random.random() < self.per_second / 60 for _ in range(60))
+        (entry,) = (c.callee for c in self.manifest.call if not self.manifest.spec(c.caller))
+        (outside,) = (c.caller for c in self.manifest.call if c.callee == entry)
+        for _ in range(arrivals):
+            self._call(outside, entry, self._journey(entry))
+
+    def _journey(self, entry: str) -> str:
+        """Choose at random which callee of the entry service a customer request needs."""
+        callees = [c.callee for c in self.manifest.call if c.caller == entry]
+        return self.random.choices(callees, weights=[45, 30, 25][: len(callees)])[0]
+
+    def _call(self, caller: str, callee: ServiceName, only: str = "") -> tuple[bool, int]:
+        """Simulate one call. Return whether it failed and its duration in milliseconds."""
+        counters, harm = self.links[caller, callee], self.harm.get(callee, Harm())
+        ill = self.ill.get((caller, callee))
+        if ill is Ill.NAMELESS:
+            return True, 1
+        if self.protocol[caller, callee] != "http":
+            if ill is not None:
+                counters.connections += 1
+                counters.asked_bytes += 60
+                return True, GIVEN_UP_MS if ill is Ill.SWALLOWS else 3
+            return self._statement(caller, counters, harm)
+        if harm.flooded:
+            counters.requests += ASKED_AGAIN
+            counters.errors += ASKED_AGAIN
+            counters.late += ASKED_AGAIN
+            counters.busy_ms += 1_000 * ASKED_AGAIN
+        failed, took_ms = self._serve(callee, harm, only)
+        if not (harm.dead or harm.hung or harm.starved):
+            self.served[callee].requests += 1
+            self.served[callee].errors += failed
+            self.served[callee].busy_ms += took_ms
+        if 0 < harm.patience_ms < took_ms:
+            failed, took_ms = True, harm.patience_ms
+        failed = failed or ill in (Ill.SPOILS, Ill.RESETS, Ill.SWALLOWS)
+        took_ms = GIVEN_UP_MS if ill is Ill.SWALLOWS else took_ms + LATE_MS * (ill is Ill.SLOW)
+        counters.requests += 1
+        counters.errors += failed
+        counters.late += took_ms > 1_000
+        counters.busy_ms += took_ms
+        return failed, took_ms
+
+    def _statement(self, caller: str, counters: Counters, harm: Harm) -> tuple[bool, int]:
+        """Simulate one statement on a pooled connection. A dead database refuses the connection."""
+        if harm.dead:
+            counters.connect_failures += 1
+            return True, 2
+        counters.asked_bytes += 120
+        stands = harm.hung or caller in harm.waits
+        if caller in harm.refuses:
+            counters.answered_bytes += 90
+            return True, 3
+        counters.answered_bytes += 0 if stands else 300
+        if stands:
+            return True, 2_000
+        return self.random.random() < harm.error_share, 3 + harm.delay_ms
+
+    def _serve(self, service: str, harm: Harm, only: str) -> tuple[bool, int]:
+        if harm.dead:
+            return True, 1
+        if harm.hung:
+            return True, 2_000
+        if harm.flooded:
+            self._log(service, "warning", "call failed")
+            return True, GIVEN_UP_MS
+        if harm.starved:
+            for (caller, callee), counters in self.links.items():
+                if caller == service and self.protocol[caller, callee] != "http":
+                    counters.asked_bytes += 20
+                    counters.answered_bytes += 30
+            return True, GIVEN_UP_MS
+        took_ms = 5 + self.random.randint(0, 20) + harm.delay_ms
+        if self.random.random() < self.slow_share:
+            took_ms += 1_200
+        failed = self.random.random() < max(harm.error_share, self.fail_share)
+        if failed:
+            self._log(service, "error", "request failed [<text>]")
+            return True, took_ms
+        for call in self.manifest.call:
+            if call.caller == service and only in ("", call.callee):
+                below, below_ms = self._call(service, call.callee)
+                took_ms += below_ms
+                if below:
+                    self._log(service, "warning", "call failed")
+                    return True, took_ms
+        self._log(service, "info", "request served")
+        return False, took_ms
+
+    def _log(self, service: str, level: str, template: str) -> None:
+        key = (service, level, template)
+        self.logged[key] = self.logged.get(key, 0) + 1
+
+
+def renamed(manifest: Manifest, names: dict[str, str]) -> Manifest:
+    """Return a copy of ``manifest`` with its services renamed according to ``names``."""
+
+    def name(old: str) -> ServiceName:
+        return ServiceName(names.get(old, old))
+
+    services = tuple(
+        type(spec)(name(spec.name), spec.kind, spec.release, spec.stateful)
+        for spec in manifest.service
+    )
+    calls = tuple(type(c)(name(c.caller), name(c.callee), c.protocol) for c in manifest.call)
+    return Manifest(manifest.name, manifest.objective, services, calls, manifest.drillable)
+
+
+__all__ = ["SHOP", "START_MS", "Harm", "Ill", "ShopStream", "renamed"]

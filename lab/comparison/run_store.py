@@ -1,0 +1,144 @@
+"""Storage for the runs of a comparison. Each run has a directory that is written atomically."""
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from chaos.drill.measurement import RunRecord
+from engine.core.codec import Malformed
+from engine.core.io.files import replace_file, whole_folder
+from lab.comparison.schedule import Cell
+
+SETTING = "series.json"
+RUNS = "runs"
+RUN = "run.json"
+LEDGER = "ledger.sqlite"
+
+
+class Setting(msgspec.Struct, frozen=True):
+    """The settings that all runs of a comparison share."""
+
+    cap_s: float
+    agents: int
+    against_swarm: str | None = None
+
+
+class Step(msgspec.Struct, frozen=True):
+    """One line of a run's timeline."""
+
+    at_s: float
+    """Seconds since the fault took effect. Negative for earlier events."""
+    who: str
+    text: str
+
+
+class KeptRun(msgspec.Struct, frozen=True):
+    """A stored run with all the data that the report needs."""
+
+    record: RunRecord
+    took_s: float
+    """Wall-clock duration of the run, including fleet startup and shutdown."""
+    load: float
+    """The machine's load average when the run started."""
+    steps: tuple[Step, ...] = ()
+    certificates: tuple[tuple[str, str], ...] = ()
+    """Name and content of each certificate file, which ``main.py verify`` can check."""
+    tried_before: tuple[str, ...] = ()
+    """The reasons why earlier attempts at this run were invalid."""
+
+    @property
+    def cell(self) -> Cell:
+        """The run's key: experiment, seed and responder."""
+        return Cell(self.record.experiment, self.record.seed, self.record.policy)
+
+
+def name_of(cell: Cell) -> str:
+    """Return the directory name for a run."""
+    return f"{cell.experiment}-{cell.seed}-{cell.policy}"
+
+
+class KeptRuns:
+    """The directory that stores the runs of one comparison."""
+
+    def __init__(self, folder: Path, setting: Setting) -> None:
+        """Open the comparison in ``folder``, or create one there.
+
+        Raises:
+            Malformed: The directory is unusable or holds invalid files or different settings.
+        """
+        self.folder = folder
+        self._runs: dict[Cell, KeptRun] = {}
+        try:
+            (folder / RUNS).mkdir(parents=True, exist_ok=True)
+            self._agree_on(setting)
+        except OSError as error:
+            raise Malformed(f"{folder}: {error.strerror}; name another folder") from None
+        for path in sorted((folder / RUNS).glob(f"*/{RUN}")):
+            run = _read(path, _run)
+            self._runs[run.cell] = run
+
+    def _agree_on(self, setting: Setting) -> None:
+        path = self.folder / SETTING
+        if not path.exists():
+            replace_file(path, msgspec.json.encode(setting) + b"\n")
+            return
+        kept = _read(path, _setting)
+        if kept != setting:
+            against = f" --against-swarm {kept.against_swarm}" if kept.against_swarm else ""
+            raise Malformed(
+                f"{self.folder}: its runs were made with --cap {kept.cap_s:g} --agents {kept.agents}{against}; "
+                "give the same, or another folder"
+            )
+
+    def __iter__(self) -> Iterator[KeptRun]:
+        """Iterate over all runs, sorted by experiment and seed."""
+        return iter(self._runs[cell] for cell in sorted(self._runs))
+
+    def get(self, cell: Cell) -> KeptRun | None:
+        """Return the run with the key ``cell``, or None."""
+        return self._runs.get(cell)
+
+    def keep(self, run: KeptRun) -> None:
+        """Store ``run`` with its ledger and certificates, replacing any earlier attempt.
+
+        Raises:
+            Malformed: The files cannot be written.
+        """
+        try:
+            self._write(run)
+        except OSError as error:
+            raise Malformed(
+                f"{self.folder}: {error.strerror or error}; mend that, and the same command goes on"
+            ) from None
+
+    def _write(self, run: KeptRun) -> None:
+        place = self.folder / RUNS / name_of(run.cell)
+        shutil.rmtree(place, ignore_errors=True)
+        with whole_folder(place) as scratch:
+            if run.record.ledger is not None:
+                source = Path(run.record.ledger).parent
+                shutil.copytree(source, scratch, dirs_exist_ok=True)
+                ledger = str(Path(RUNS) / place.name / LEDGER)
+                record = msgspec.structs.replace(run.record, ledger=ledger)
+                run = msgspec.structs.replace(run, record=record)
+            for name, content in run.certificates:
+                replace_file(scratch / name, content)
+            replace_file(scratch / RUN, msgspec.json.encode(run) + b"\n")
+        self._runs[run.cell] = run
+
+
+_run = msgspec.json.Decoder(KeptRun)
+_setting = msgspec.json.Decoder(Setting)
+_Kept = TypeVar("_Kept", KeptRun, Setting)
+
+
+def _read(path: Path, decoder: msgspec.json.Decoder[_Kept]) -> _Kept:
+    try:
+        return decoder.decode(path.read_bytes())
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise Malformed(
+            f"{path}: {error}; delete {path.parent}, and the same command makes it anew"
+        ) from None

@@ -1,0 +1,202 @@
+"""Discovery of the parts of a module that can be removed for ablation, from its AST. No I/O.
+
+A part is a function that can be made to return a neutral value, a row of a table, or a condition.
+The rest of the code is unchanged, so production code needs no switches.
+"""
+
+import ast
+from collections.abc import Callable, Iterator
+from enum import StrEnum
+from functools import partial
+from typing import NamedTuple
+
+from lab.evaluation.ablation.patterns import alternatives
+
+_EMPTY = {
+    "bool": "False",
+    "int": "0",
+    "float": "0.0",
+    "str": "''",
+    "None": "None",
+    "list": "[]",
+    "dict": "{}",
+    "set": "set()",
+    "frozenset": "frozenset()",
+    "tuple": "()",
+    "Sequence": "()",
+    "Collection": "()",
+    "Iterable": "()",
+    "Mapping": "{}",
+    "Counter": "Counter()",
+    "Iterator": "iter(())",
+}
+"""The neutral return expression for each return type."""
+_LISTS = ("list", "Sequence", "Iterable", "tuple", "Collection")
+MOST_WORDS = 60
+"""Maximum number of characters of a condition that appear in a part's name."""
+
+
+class Kind(StrEnum):
+    """The kind of a removable part."""
+
+    RULE = "rule"
+    ROW = "row"
+    DETAIL = "detail"
+    """A condition, or one alternative of a regular expression."""
+
+
+class Part(NamedTuple):
+    """A function, table row or condition that can be removed for ablation."""
+
+    module: str
+    place: int
+    """The part's index within its module."""
+    kind: Kind
+    name: str
+    """The part's name, such as ``diagnosis.metrics._silent``.
+
+    Conditions and rows extend the name of their function or table.
+    """
+    function: str
+    """The function that is or contains the part. Empty for a part of a table."""
+    lines: int
+
+
+class _Cut(NamedTuple):
+    kind: Kind
+    name: str
+    node: ast.AST
+    leave_out: Callable[[], None]
+    """Removes the part from the AST in place."""
+    function: str = ""
+
+
+def parts_in(module: str, source: str) -> list[Part]:
+    """Return all removable parts of a module in source order."""
+    return [
+        Part(module, place, it.kind, it.name, it.function, _lines(it.node))
+        for place, it in enumerate(_cuts(module, ast.parse(source)))
+    ]
+
+
+def without(part: Part, source: str) -> ast.Module:
+    """Return the module's AST with ``part`` removed."""
+    tree = ast.parse(source)
+    [*_cuts(part.module, tree)][part.place].leave_out()
+    return ast.fix_missing_locations(tree)
+
+
+def _lines(node: ast.AST) -> int:
+    first = next(iter(getattr(node, "decorator_list", ())), node)
+    return int(getattr(node, "end_lineno", 0)) - int(getattr(first, "lineno", 0)) + 1
+
+
+def _cuts(module: str, tree: ast.Module) -> Iterator[_Cut]:
+    name = module.partition(".")[2]
+    for node in tree.body:
+        match node:
+            case (
+                ast.Assign(value=value, targets=[ast.Name(id=table)])
+                | ast.AnnAssign(value=ast.expr() as value, target=ast.Name(id=table))
+            ) if not table.startswith("__"):
+                yield from _rows(value, f"{name}.{table}")
+                for it in ast.walk(value):
+                    yield from _texts(it, f"{name}.{table}")
+            case _:
+                yield from _within(node, name)
+
+
+def _within(node: ast.AST, name: str, function: str = "") -> Iterator[_Cut]:
+    """Yield the removable parts of an AST node and its descendants."""
+    if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
+        return  # Skip docstrings.
+    if isinstance(node, ast.FunctionDef | ast.ClassDef):
+        name = f"{name}.{node.name}"
+    if isinstance(node, ast.FunctionDef):
+        function = name
+        if (empty := _nothing(node)) is not None:
+            says_nothing = partial(setattr, node, "body", ast.parse(f"return {empty}").body)
+            yield _Cut(Kind.RULE, name, node, says_nothing, name)
+    for child in ast.iter_child_nodes(node):
+        for it in (*_conditions(child, name), *_texts(child, name)):
+            yield it._replace(function=function)
+        yield from _within(child, name, function)
+
+
+def _nothing(function: ast.FunctionDef) -> str | None:
+    """Return the neutral return expression for ``function``, or None if it has none."""
+    if function.returns is None or function.name.startswith("__"):
+        return None
+    outer, _, inner = ast.unparse(function.returns).partition("[")
+    # For a function that filters or reweights a list, the neutral result is its input.
+    for argument in function.args.args:
+        given = ast.unparse(argument.annotation).partition("[") if argument.annotation else ("",)
+        if inner and given[0] in _LISTS and given[-1] == inner:
+            return f"list({argument.arg})" if outer == "list" else argument.arg
+    if ast.unparse(function.returns).endswith("| None"):
+        return "None"
+    return _EMPTY.get(outer)
+
+
+def _rows(value: ast.expr, name: str) -> Iterator[_Cut]:
+    """Yield a removal for each row of a table, including nested rows. A word set is one row."""
+    match value:
+        case ast.Dict(keys=keys, values=values):
+            for key, row in zip(tuple(keys), tuple(values), strict=True):
+                if key is not None:
+                    own = f"{name}[{ast.unparse(key)}]"
+                    yield _Cut(Kind.ROW, own, row, partial(_drop_key, value, key))
+                    yield from _rows(row, own)
+        case ast.Tuple(elts=rows) | ast.List(elts=rows) if len(rows) > 1:
+            for row in tuple(rows):
+                if isinstance(row, ast.Starred):
+                    yield from _rows(row.value, name)
+                else:
+                    yield _Cut(Kind.ROW, f"{name}[{_short(row)}]", row, partial(rows.remove, row))
+        case ast.Call(args=[ast.List(elts=words) | ast.Set(elts=words) as listed]):
+            drop = partial(setattr, value, "args", [])
+            yield _Cut(Kind.ROW, f"{name}, {len(words)} words", listed, drop)
+        case _:
+            pass
+
+
+def _drop_key(table: ast.Dict, key: ast.expr) -> None:
+    place = table.keys.index(key)
+    del table.keys[place], table.values[place]
+
+
+def _texts(node: ast.AST, name: str) -> Iterator[_Cut]:
+    """Yield a removal for each alternative of a regular expression literal."""
+    if isinstance(node, ast.Constant) and isinstance(node.value, str):
+        for text, rest in alternatives(node.value):
+            own = f"{name}: /{text[:MOST_WORDS]}/"
+            yield _Cut(Kind.DETAIL, own, node, partial(setattr, node, "value", rest))
+
+
+def _conditions(node: ast.AST, name: str) -> Iterator[_Cut]:
+    """Yield removals that disable an ``if``, drop a filter, or drop an ``and``/``or`` operand."""
+    match node:
+        case ast.If(test=test) | ast.IfExp(test=test):
+            never = partial(setattr, node, "test", ast.Constant(value=False))
+            yield _Cut(Kind.DETAIL, f"{name}: if {_short(test)}", test, never)
+        case ast.comprehension(ifs=ifs):
+            for it in tuple(ifs):
+                own = f"{name}: only if {_short(it)}"
+                yield _Cut(Kind.DETAIL, own, it, partial(ifs.remove, it))
+        case ast.BoolOp(op=op, values=values):
+            word = "and" if isinstance(op, ast.And) else "or"
+            for it in tuple(values):
+                own = f"{name}: {word} {_short(it)}"
+                yield _Cut(Kind.DETAIL, own, it, partial(_drop_value, values, it))
+        case _:
+            pass
+
+
+def _drop_value(values: list[ast.expr], value: ast.expr) -> None:
+    values.remove(value)
+    if len(values) == 1:
+        values.append(values[0])  # A BoolOp needs two operands, so repeat the remaining one.
+
+
+def _short(node: ast.AST) -> str:
+    return ast.unparse(node)[:MOST_WORDS]

@@ -1,0 +1,96 @@
+"""Storage and formatting of ablation results. Each is saved as a line, so trials can resume."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from lab.evaluation.ablation.parts import Kind, Part
+from lab.evaluation.ablation.trials import Change, Usual
+
+MAX_LINE_BYTES = 64 << 20
+"""Size limit of a line, enough for a baseline of a few thousand cases with their called functions."""
+
+
+class Found(msgspec.Struct, frozen=True, tag="part"):
+    """The effect of removing one part."""
+
+    of: str
+    """Digest of the rule sources and test cases for which this result is valid."""
+    part: Part
+    changes: Mapping[str, Change]
+    """The change for each collection of cases that exercises the part."""
+
+    @property
+    def is_needed(self) -> bool:
+        """Whether any case gets worse or fails to run without the part."""
+        return any(it.worse or it.breaks for it in self.changes.values())
+
+
+class Known(msgspec.Struct, frozen=True, tag="collection"):
+    """The baseline results of one collection of cases, with no part removed."""
+
+    of: str
+    name: str
+    usual: Usual
+
+
+_DECODER = msgspec.json.Decoder(Found | Known)
+
+
+def kept(path: Path, of: str) -> Iterator[Found | Known]:
+    """Yield the saved results for the digest ``of``, skipping truncated lines.
+
+    Raises:
+        OSError: The file cannot be read.
+    """
+    if path.exists():
+        with path.open("rb") as file:
+            for line in iter(lambda: file.readline(MAX_LINE_BYTES), b""):
+                with suppress(msgspec.DecodeError):
+                    found = _DECODER.decode(line)
+                    if found.of == of:
+                        yield found
+
+
+def table(found: Iterable[Found]) -> str:
+    """Return a Markdown table of the cases that get worse or better without each function."""
+    lines = ["| without | lines | worse | better |", "| --- | --- | --- | --- |"]
+    lines += [
+        f"| `{it.part.name}` | {it.part.lines} | {_worse(it)} | {_better(it)} |"
+        for it in found
+        if it.changes and it.part.kind is Kind.RULE
+    ]
+    return "\n".join(lines)
+
+
+def idle(found: Iterable[Found]) -> str:
+    """Return a sentence that lists the rows and conditions whose removal makes nothing worse."""
+    names = [
+        f"`{it.part.name}`"
+        for it in found
+        if it.changes and not it.is_needed and it.part.kind is not Kind.RULE
+    ]
+    return f"Nor is anything worse without: {', '.join(names)}.\n" if names else ""
+
+
+def _worse(found: Found) -> str:
+    """Format regressions, such as ``3 log lines``. ``all`` means that the cases cannot run."""
+    told = {name: "all" if it.breaks else f"{it.worse:g}" for name, it in found.changes.items()}
+    return ", ".join(f"{much} {name}" for name, much in told.items() if much != "0") or "nothing"
+
+
+def _better(found: Found) -> str:
+    return ", ".join(f"{it.better:g} {name}" for name, it in found.changes.items() if it.better)
+
+
+def summary(found: Sequence[Found]) -> str:
+    """Return a summary of how many parts can be removed without making any case worse."""
+    tried = [it for it in found if it.changes]
+    idle = [it for it in tried if not it.is_needed]
+    lines = sum(it.part.lines for it in idle if it.part.kind is Kind.RULE)
+    return (
+        f"Of {len(tried)} parts nothing is answered worse without {len(idle)}; the functions among these have {lines}"
+        f" lines. {len(found) - len(tried)} more had no part in any of these cases, which say nothing of them."
+    )

@@ -1,0 +1,100 @@
+"""An ablation trial: how the scores of test cases change when one part is removed."""
+
+import sys
+from collections.abc import Callable, Iterable, Mapping
+from types import FrameType
+
+import msgspec
+
+from lab.evaluation.ablation.import_hook import without
+from lab.evaluation.ablation.parts import Part
+
+Answer = Callable[[], float]
+"""A function that runs one case and returns its score from 0 to 1."""
+Cases = Callable[[], Iterable[tuple[str, Answer]]]
+"""A function that returns a collection's cases. It must import the rules only when it is called."""
+MOST_WORDS = 100
+
+
+class Usual(msgspec.Struct, frozen=True):
+    """The results of one collection of cases with no part removed."""
+
+    right: Mapping[str, float]
+    """The score of each case."""
+    called: Mapping[str, frozenset[str]]
+    """For each case, the functions that it called."""
+    loaded: frozenset[str]
+    """All modules that were loaded while the collection ran."""
+
+    def touched_by(self, part: Part) -> Mapping[str, float]:
+        """Return the baseline scores of the cases that removing ``part`` can affect."""
+        if part.function:
+            return {it: self.right[it] for it, of in self.called.items() if part.function in of}
+        return self.right if part.module in self.loaded else {}
+
+
+class Change(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The effect of a removed part on one collection, summed over its cases."""
+
+    worse: float = 0.0
+    better: float = 0.0
+    breaks: str = ""
+    """The exception that was raised, if the cases cannot run without the part."""
+
+
+def usual(cases: Cases) -> Usual:
+    """Run all cases with no part removed, and record the functions that each one calls."""
+    right: dict[str, float] = {}
+    called: dict[str, frozenset[str]] = {}
+    codes: set[tuple[str, str]] = set()
+
+    def heed(frame: FrameType, event: str, _: object) -> None:
+        if event == "call":
+            codes.add((frame.f_globals.get("__name__", ""), frame.f_code.co_qualname))
+
+    with without(None):
+        for name, answer in cases():
+            codes.clear()
+            sys.setprofile(heed)
+            try:
+                right[name] = float(answer())
+            finally:
+                sys.setprofile(None)
+            found = (f"{module.partition('.')[2]}.{function}" for module, function in codes)
+            called[name] = frozenset(found)
+        return Usual(right, called, frozenset(sys.modules))
+
+
+def tried(
+    part: Part,
+    collections: Mapping[str, tuple[Cases, Mapping[str, float]]],
+    *,
+    is_quick: bool = False,
+) -> dict[str, Change]:
+    """Remove ``part`` and return the change in each collection's scores.
+
+    Each collection comes with the baseline scores of the cases to run. With ``is_quick``, the trial
+    stops at the first case that gets worse.
+    """
+    found: dict[str, Change] = {}
+    with without(part):
+        for name, (cases, known) in collections.items():
+            found[name] = change = _change(cases, known, is_quick=is_quick)
+            if is_quick and (change.worse or change.breaks):
+                break
+    return found
+
+
+def _change(cases: Cases, known: Mapping[str, float], *, is_quick: bool) -> Change:
+    worse = better = 0.0
+    try:
+        for name, answer in cases():
+            if name in known:
+                change = answer() - known[name]
+                worse += max(0.0, -change)
+                better += max(0.0, change)
+            if is_quick and round(worse, 2):
+                break
+    except Exception as error:  # Code with a part removed can raise anything.
+        return Change(breaks=f"{type(error).__name__}: {error}"[:MOST_WORDS])
+    return Change(round(worse, 2), round(better, 2))

@@ -1,0 +1,267 @@
+"""Ground truth for recordings, and the measures that score results against it.
+
+Detection and diagnosis code must never import this module; it only scores results that are already
+written. A measure returns None for a recording to which it does not apply. The rules follow
+published comparisons: ties count with their expected rank, an undiagnosed fault has infinite rank,
+and an alarm within five minutes of the previous one is merged with it.
+"""
+
+import math
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import text_in
+from engine.telemetry.recording import Recording
+from engine.telemetry.recording import read as read_recording
+
+MERGE_S = 300.0
+WINDOW_S, WINDOW_STEPS = 300.0, 3
+"""An alarm counts as a detection within this many seconds or steps of the fault's start, whichever is longer."""
+MAX_TRUTH_BYTES = 1 << 20
+"""Size limit of a truth file, enough for the labeled windows of one series."""
+MAX_LINE_BYTES = 16 << 20
+"""Size limit of one result line, enough for a score for every sample of a month."""
+KS = (1, 2, 3, 4, 5)
+
+
+class Named(msgspec.Struct, frozen=True):
+    """One entry of a root cause ranking in a results file."""
+
+    service: str
+    score: float
+
+
+class Sounded(msgspec.Struct, frozen=True):
+    """An alarm or anomaly in a results file."""
+
+    t: float
+    service: str = ""
+    score: float = 0.0
+
+
+class Warned(msgspec.Struct, frozen=True):
+    """A warning in a results file that a metric will reach its limit."""
+
+    t: float
+    service: str
+    metric: str
+
+
+class Said(msgspec.Struct, frozen=True):
+    """The fields of a result line that are scored."""
+
+    recording: str
+    alarms: tuple[Sounded, ...] = ()
+    ranking: tuple[Named, ...] = ()
+    confidence: float = 0.0
+    culprit_ref: str | None = None
+    scores: tuple[float, ...] = ()
+    warnings: tuple[Warned, ...] = ()
+
+
+class Truth(msgspec.Struct, frozen=True):
+    """The fields of a ground truth file that are used for scoring."""
+
+    fault: bool
+    start: float | None = None
+    service: str | None = None
+    kind: str | None = None
+    culprit_ref: str | None = None
+    rows: tuple[tuple[int, int], ...] | None = None
+    """For a single series, the first and last row of each labeled window."""
+    metric: str | None = None
+    """The metric that reaches its limit."""
+    breach_t: float | None = None
+    """The time at which the metric reaches its limit."""
+
+
+class Case(NamedTuple):
+    """A recording with its ground truth."""
+
+    set_name: str
+    recording: Recording
+    truth: Truth
+
+    @property
+    def kind(self) -> str:
+        """The kind of fault, or ``quiet`` if there is none."""
+        return (self.truth.kind or "fault") if self.truth.fault else "quiet"
+
+
+class Part(NamedTuple):
+    """One recording's contribution to the numerator and denominator of a measure."""
+
+    above: float = 0.0
+    below: float = 0.0
+
+
+Judge = Callable[[Case, Said | None], Part | None]
+
+
+def read(folder: Path) -> list[Case]:
+    """Load all recordings below ``folder`` that have ground truth, ordered by data set.
+
+    Raises:
+        Malformed: A truth file or its recording is damaged.
+    """
+    cases = []
+    for path in sorted(folder.rglob("truth/*.json")):
+        home = path.parent.parent
+        try:
+            data = text_in(path, MAX_TRUTH_BYTES, "leave out what is not compared")
+            truth = msgspec.json.decode(data, type=Truth)
+        except (msgspec.DecodeError, OSError) as error:
+            raise Malformed(f"{path}: {error}; compare it with the format's description") from None
+        cases.append(Case(home.name, read_recording(home / path.stem), truth))
+    return cases
+
+
+def read_lines(path: Path) -> dict[str, Said]:
+    """Read a results file and return its lines, keyed by recording ID.
+
+    Raises:
+        Malformed: The file cannot be read or is not a results file.
+    """
+    try:
+        with path.open("rb") as file:
+            lines = iter(lambda: file.readline(MAX_LINE_BYTES), b"")
+            said = [msgspec.json.decode(line, type=Said) for line in lines]
+    except (OSError, msgspec.DecodeError) as error:
+        raise Malformed(f"{path}: {error}; write it by main.py evaluate") from None
+    return {line.recording: line for line in said}
+
+
+# --- root cause ----------------------------------------------------------------------------------
+
+
+def shares_of(ranking: Sequence[Named], wanted: str | None) -> list[float]:
+    """Return P(rank of ``wanted`` <= k) for k = 1..5, with ties broken at random."""
+    best: dict[str, float] = {}
+    for entry in ranking:
+        best[entry.service] = max(entry.score, best.get(entry.service, -math.inf))
+    if wanted is None or wanted not in best:
+        return [0.0] * len(KS)
+    above = sum(score > best[wanted] for score in best.values())
+    tied = sum(score == best[wanted] for score in best.values())
+    return [min(1.0, max(0.0, (k - above) / tied)) for k in KS]
+
+
+def _within(k: int) -> Judge:
+    def part(case: Case, said: Said | None) -> Part | None:
+        if not case.truth.fault or case.truth.service is None or case.truth.rows is not None:
+            return None
+        return Part(shares_of(said.ranking if said else (), case.truth.service)[k - 1], 1.0)
+
+    return part
+
+
+def _on_average(case: Case, said: Said | None) -> Part | None:
+    parts = [part for k in KS if (part := _within(k)(case, said)) is not None]
+    return Part(sum(part.above for part in parts) / len(KS), 1.0) if parts else None
+
+
+def _quiet(case: Case, said: Said | None) -> Part | None:
+    if case.truth.fault or case.truth.rows is not None:
+        return None
+    is_loud = said is None or said.ranking or (said.alarms and case.recording.page is None)
+    return Part(float(not is_loud), 1.0)
+
+
+def _quiet_when_asked(case: Case, said: Said | None) -> Part | None:
+    return _quiet(case, said) if case.recording.page is not None else None
+
+
+def _unasked(part: Judge) -> Judge:
+    """Restrict the scorer ``part`` to recordings that do not include an alert."""
+
+    def unasked(case: Case, said: Said | None) -> Part | None:
+        return part(case, said) if case.recording.page is None else None
+
+    return unasked
+
+
+def _change(case: Case, said: Said | None) -> Part | None:
+    if not case.truth.culprit_ref:
+        return None
+    return Part(float(said is not None and said.culprit_ref == case.truth.culprit_ref), 1.0)
+
+
+# --- detection -----------------------------------------------------------------------------------
+
+
+class _Heard(NamedTuple):
+    hit: bool
+    false: int
+    service_days: float
+    """Service-days observed without a fault."""
+
+
+def _heard(case: Case, said: Said | None) -> _Heard | None:
+    """Count hits and false alarms. Return None for a single series or if an alert was given."""
+    recording, truth = case.recording, case.truth
+    if recording.page is not None or truth.rows is not None:
+        return None
+    start_s = truth.start if truth.fault and truth.start is not None else math.inf
+    window_s = max(WINDOW_S, WINDOW_STEPS * recording.step_s)
+    times = sorted(alarm.t for alarm in said.alarms) if said else []
+    false, last_s = 0, -math.inf
+    for at_s in times:
+        false += at_s < start_s and at_s - last_s > MERGE_S
+        last_s = at_s
+    free_s = max(0.0, min(start_s, recording.end_s) - recording.start_s)
+    hit = any(start_s <= at_s <= start_s + window_s for at_s in times)
+    return _Heard(hit, false, len(recording.services) * free_s / 86_400)
+
+
+def _detected(case: Case, said: Said | None) -> Part | None:
+    heard = _heard(case, said)
+    return Part(float(heard.hit), 1.0) if heard is not None and case.truth.fault else None
+
+
+def _false(case: Case, said: Said | None) -> Part | None:
+    heard = _heard(case, said)
+    return None if heard is None else Part(float(heard.false), heard.service_days)
+
+
+def _f1(case: Case, said: Said | None) -> Part | None:
+    heard = _heard(case, said)
+    if heard is None:
+        return None
+    missed = case.truth.fault and not heard.hit
+    return Part(2.0 * heard.hit, 2.0 * heard.hit + heard.false + missed)
+
+
+class Measure(NamedTuple):
+    """A quality measure that is computed over a set of recordings."""
+
+    name: str
+    part: Judge
+    sign: int = 1
+    """-1 if lower is better, and 1 otherwise."""
+    leads: bool = False
+    """Whether our method must beat the baseline on this measure, not just be no worse."""
+    is_one_sided: bool = False
+    """Whether always or never alarming gives a perfect score. Such a measure cannot select methods."""
+
+
+MEASURES: Mapping[str, tuple[Measure, ...]] = {
+    "cause": (
+        Measure("AC@1", _within(1), leads=True),
+        Measure("AC@3", _within(3)),
+        Measure("Avg@5", _on_average, leads=True),
+        Measure("change", _change),
+        Measure("left quiet", _quiet_when_asked),
+    ),
+    "detection": (
+        Measure("detected", _detected, is_one_sided=True),
+        Measure("false a service-day", _false, sign=-1, is_one_sided=True),
+        Measure("event F1", _f1, leads=True),
+        Measure("left quiet", _unasked(_quiet), is_one_sided=True),
+        Measure("AC@1", _unasked(_within(1))),
+    ),
+}
+"""Measures by purpose: diagnosis with a given start time (``--onsets``), or end-to-end detection."""

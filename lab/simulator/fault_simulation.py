@@ -1,0 +1,398 @@
+"""Simulation of one seed: a phase of concurrent faults, then a recovery phase.
+
+In the recovery phase, a quorum must decide all pending submissions.
+"""
+
+import random
+from functools import partial
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.consensus.cluster.epoch_changes import claim
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.fleet_edits import Edits, edits_between
+from engine.consensus.cluster.fleet_manifest import ServiceSpec
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.consensus.cluster.policy import DRILL_RULES, Limits, Spans
+from engine.consensus.effects import Receive, Tick
+from engine.consensus.messages import Relay
+from engine.consensus.settings import Settings
+from engine.core.codec import encode
+from engine.core.types import (
+    Accepted,
+    AgentId,
+    Arranged,
+    Assessed,
+    AuthorId,
+    CommandId,
+    Configured,
+    Convicted,
+    Duty,
+    Edited,
+    Frozen,
+    Invited,
+    Moved,
+    Operation,
+    Replaced,
+    ServiceName,
+    Sighted,
+    Thawed,
+    Upgraded,
+    Verdict,
+)
+from lab.simulator.adversary import FRAMING, TWO_ANSWERS
+from lab.simulator.cluster import TICK_MS, Cluster, Node
+from lab.simulator.fleet import Fleet
+from lab.simulator.members import MANIFEST, OPERATOR, HashSigner
+from lab.simulator.network import Network
+from lab.simulator.outbox import Outbox
+from lab.simulator.scenario import STORM_MS, Item, Scenario, draw, founded_with
+from lab.simulator.trace import Tracer
+from lab.simulator.violation import Violation
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+CALM_TICKS = 800
+"""Ticks within which a recovered quorum must decide everything.
+
+This is 40 s, because a view change may have backed off to 2**5 timeouts.
+"""
+GUEST = AuthorId("guest")
+NEWCOMER, GHOST = ServiceName("newcomer"), ServiceName("ghost")
+"""A new service that all honest agents discover, and one that only Byzantine agents report."""
+FINAL = 900
+"""Counter of the submission that is sent at the start of the recovery phase."""
+SETTINGS = Settings(checkpoint_period=8, in_flight=4, batch_submissions=8)
+
+
+class Storm:
+    """A simulation that applies a seed's faults to a cluster for ``STORM_MS`` and then heals it."""
+
+    def __init__(
+        self, n: int, f: int, seed: int, *,
+        quorum: int | None = None, only: frozenset[int] | None = None, tracer: Tracer | None = None,
+    ) -> None:  # fmt: skip
+        self.random = random.Random(seed)
+        self.drawn = draw(n, f, seed, self.random)
+        self.scenario: Scenario = self.drawn if only is None else self.drawn.only(only)
+        self.cluster = Cluster(
+            n, f, seed, quorum=quorum, settings=SETTINGS, chance=self.random, tracer=tracer,
+            catalogue=founded_with(seed),
+        )  # fmt: skip
+        self.fleet = Fleet()
+        members = self.cluster.members
+        self.actuator = Outbox(members, ACTUATOR, members.actuator)
+        self.operator = Outbox(members, OPERATOR, members.operator)
+        self.calm_ticks = 0
+        """Ticks that the recovered quorum needed to decide everything."""
+        self._chosen: list[AgentId] = []
+        self._cured = 0
+        self._newcomer = False
+        self._guest: Outbox | None = None
+        self._looked: set[tuple[AgentId, int]] = set()
+        for place in self.scenario.liars:
+            self.cluster.checker.byzantine.add(self._agent(place))
+        self.cluster.on_tick = self._agent_ticks
+
+    def run(self) -> Cluster:
+        """Run the fault phase and then the recovery phase.
+
+        Raises:
+            Violation: A safety or liveness property does not hold.
+        """
+        cluster = self.cluster
+        for item in self.scenario.items:
+            cluster.at(item.at_ms, partial(self._happen, item))
+        cluster.run(STORM_MS)
+        self._heal_a_quorum()
+        began_ms = cluster.now_ms
+        if not cluster.run(CALM_TICKS * TICK_MS, until=self._all_decided):
+            heads = {node.agent: node.head[0] for node in self._core}
+            raise Violation(f"liveness: not all decided in {CALM_TICKS} ticks of calm; {heads}")
+        self.calm_ticks = (cluster.now_ms - began_ms) // TICK_MS
+        self._count()
+        return cluster
+
+    @property
+    def _core(self) -> list[Node]:
+        """The nodes that must decide everything in the recovery phase."""
+        return [self.cluster.nodes[agent][0] for agent in self._chosen]
+
+    @property
+    def _epoch(self) -> int:
+        """The epoch that external clients sign for: the latest one in the canonical log."""
+        return self.cluster.checker.law.council.genesis.epoch
+
+    def _agent(self, place: int) -> AgentId:
+        return self.cluster.members.ids[place]
+
+    # --- recovery phase ---------------------------------------------------------------------------
+
+    def _heal_a_quorum(self) -> None:
+        """Repair the network and restart a random quorum of honest nodes. Crash the other honest ones."""
+        cluster = self.cluster
+        honest = [node for node in cluster.honest() if not node.lost]
+        quorum = cluster.members.genesis.quorum
+        size = self.random.randrange(quorum, len(honest) + 1)
+        chosen = sorted(self.random.sample(range(len(honest)), size))
+        self._chosen = [honest[place].agent for place in chosen]
+        cluster.network = Network()
+        for node in honest:
+            if node.agent in self._chosen:
+                cluster.restart(node)
+            else:
+                cluster.crash(node)
+        self.operator.put(FINAL, cluster.members.note(FINAL))
+
+    def _all_decided(self) -> bool:
+        law = self.cluster.checker.law
+        if not law.clients.knows((OPERATOR, FINAL)):
+            return False
+        core = self._core
+        # Any epoch change must be complete, with all successors running.
+        if law.epochs.boundary is not None or any(
+            node.replica is None or node.replica.epoch != self._epoch for node in core
+        ):
+            return False
+        heads = {node.head for node in core}
+        return len(heads) == 1 and not any(node.outbox.waiting for node in core)
+
+    # --- agents, actuator and operator ------------------------------------------------------------
+
+    def _agent_ticks(self, node: Node) -> None:
+        cluster = self.cluster
+        if node.replica is None or node.side:
+            return
+        if self._newcomer:
+            self._look_around(node)
+        for operation in node.mind.speak(node.council, self.fleet, cluster.now_ms):
+            if node.liar is not None:
+                self._lie(node, node.liar.ways, operation)
+            else:
+                node.outbox.write(operation)
+        epoch = node.council.genesis.epoch
+        for frame in node.outbox.due(node.clients, cluster.now_ms, epoch):
+            cluster.publish(node, frame)
+        self._outsiders()
+
+    def _lie(self, node: Node, ways: set[str], operation: Operation) -> None:
+        """Submit a Byzantine agent's operation, plus conflicting votes or false accusations."""
+        node.outbox.write(operation)
+        if TWO_ANSWERS in ways and isinstance(operation, Assessed):
+            other = Verdict.ACCEPT if operation.verdict is Verdict.REJECT else Verdict.REJECT
+            node.outbox.write(
+                Assessed(operation.incident, operation.proposal, other, operation.score_permille)
+            )
+        if FRAMING in ways and node.liar is not None and len(node.liar.heard) > 1:
+            victim = self.random.choice([it.agent for it in self.cluster.honest()])
+            first, second = self.random.sample(list(node.liar.heard), 2)
+            node.outbox.write(Convicted(victim, "double-prepare", first[:4096], second[:4096]))
+
+    def _outsiders(self) -> None:
+        cluster, law = self.cluster, self.cluster.checker.law
+        for certificate in law.certificates[self._cured :]:
+            self._cured += 1
+            acted = self.fleet.carry_out(certificate, law, cluster.now_ms)
+            if acted is not None:
+                self.actuator.write(acted)
+        self._guest_arrives()
+        for outbox in filter(None, (self.actuator, self.operator, self._guest)):
+            for frame in outbox.due(law.clients, cluster.now_ms, self._epoch):
+                cluster.submit(frame, [it for it in cluster.honest() if it.replica is not None])
+
+    # --- scenario items ---------------------------------------------------------------------------
+
+    def _happen(self, item: Item) -> None:
+        happenings: dict[str, Callable[[Item], None]] = {
+            "lie": self._lie_begins, "weather": self._weather, "partition": self._cut,
+            "deaf": self._cut, "mute": self._cut, "crash": self._crash, "faces": self._faces,
+            "trouble": self._trouble, "note": self._note, "freeze": self._freeze,
+            "lose": self._lose, "replace": self._replace, "upgrade": self._upgrade,
+        }  # fmt: skip
+        happenings[item.kind](item)
+
+    def _lie_begins(self, item: Item) -> None:
+        agent = self._agent(item.places[0])
+        # If the agent was replaced before its attack starts, its successor stays honest.
+        if self.cluster.nodes[agent][0].person == agent:
+            self.cluster.turn(agent, item.way)
+
+    def _weather(self, item: Item) -> None:
+        network = self.cluster.network
+        network.delay_ms = (1, item.number)
+        network.loss, network.duplication, network.late = item.shares
+
+    def _pairs(self, item: Item) -> tuple[list[tuple[AgentId, AgentId]], ...]:
+        ids = self.cluster.members.ids
+        inside = [ids[place] for place in item.places]
+        outside = [agent for agent in ids if agent not in inside]
+        to_them = [(other, one) for one in inside for other in outside]
+        return to_them, [(one, other) for other, one in to_them]
+
+    def _cut(self, item: Item) -> None:
+        heard, said = self._pairs(item)
+        pairs = {"partition": heard + said, "deaf": heard, "mute": said}[item.kind]
+        network = self.cluster.network
+        network.lose(pairs, 1)
+        self.cluster.at(item.lasts_ms, partial(network.lose, pairs, -1))
+
+    def _crash(self, item: Item) -> None:
+        """Crash a node between two effects of one step or in the middle of a write."""
+        node = self.cluster.nodes[self._agent(item.places[0])][0]
+        if node.replica is None:
+            return
+        # A relayed submission makes the node respond, so that it crashes with its votes partly
+        # sent.
+        note = self.cluster.members.submission(1000 + item.at_ms, epoch=self._epoch)
+        self.cluster.checker.submitted.add(note)
+        peer = self._agent((item.places[0] + 1) % self.scenario.n)
+        event = Receive(peer, encode(Relay((note,)))) if item.number else Tick(self.cluster.now_ms)
+        node.die_in(event, item.number, item.shares[0])
+        self.cluster.at(item.lasts_ms, partial(self.cluster.restart, node))
+
+    def _faces(self, item: Item) -> None:
+        """Change which peers receive which version of a Byzantine agent's messages."""
+        agent = self._agent(item.places[0])
+        bits = [(item.number >> place) & 1 for place in range(self.scenario.n)]
+        chosen = {self._agent(place) for place, bit in enumerate(bits) if bit}
+        liar = self.cluster.nodes[agent][0].liar
+        if liar is not None:
+            liar.fooled = chosen
+        self.cluster.sides = {it: int(it in chosen) for it in self.cluster.members.ids}
+
+    def _trouble(self, _: Item) -> None:
+        self.fleet.breaks(self.cluster.now_ms)
+
+    def _note(self, item: Item) -> None:
+        """Deliver a client's submission to a subset of the replicas."""
+        cluster = self.cluster
+        note = cluster.members.submission(item.number, epoch=self._epoch)
+        alive = [cluster.nodes[self._agent(place)][0] for place in item.places]
+        cluster.submit(note, [node for node in alive if node.replica is not None] or alive[:1])
+
+    def _freeze(self, item: Item) -> None:
+        self.operator.write(Frozen(CommandId(f"freeze {item.at_ms}")))
+        self.cluster.at(item.lasts_ms, partial(self._thaw, CommandId(f"thaw {item.at_ms}")))
+
+    def _thaw(self, command: CommandId) -> None:
+        self.operator.write(Thawed(command))
+
+    def _lose(self, item: Item) -> None:
+        """Destroy a node's disk, including its votes. The node must never vote again."""
+        node = self.cluster.nodes[self._agent(item.places[0])][0]
+        node.lost = True
+        self.cluster.crash(node)
+
+    def _upgrade(self, item: Item) -> None:
+        """Submit an operator's upgrade to the newest log format while faults are active."""
+        command = CommandId(f"newest {item.at_ms}")
+        self.operator.write(Upgraded(command, encode(NEWEST)))
+
+    def _replace(self, item: Item) -> None:
+        """Start a successor node for an agent and submit the operator's key replacement.
+
+        About half of these also change the policy. The choice depends on the item's time rather
+        than on the random generator, so that later random values are unaffected.
+        """
+        law = self.cluster.checker.law
+        agent = self._agent(item.places[0])
+        signer = self.cluster.succeed(agent).signer
+        claimed = claim(agent, law.council.genesis, signer)
+        command = CommandId(f"replace {item.at_ms}")
+        self.operator.write(Replaced(command, agent, signer.public_key, claimed))
+        if item.at_ms % 2:
+            rules = replace(
+                DRILL_RULES,
+                limits=Limits(attempts=1 + item.at_ms % 5),
+                spans=Spans(auto_ms=30_000 + item.at_ms),
+            )
+            order = Configured(CommandId(f"configure {item.at_ms}"), rules.encoded)
+            self.operator.write(order)
+        self._change_law(item.at_ms)
+
+    def _change_law(self, at_ms: int) -> None:
+        """In some simulations, also change the format, catalog or fleet, or add a new service."""
+        if at_ms % 3:
+            catalogue = replace(NEWEST, most_actions=1 + at_ms % 4)
+            self.operator.write(Upgraded(CommandId(f"upgrade {at_ms}"), encode(catalogue)))
+        if at_ms % 5 < 3:
+            third = ServiceSpec(ServiceName(f"third-{at_ms % 7}"), "http", "1.0.0")
+            fleet = replace(MANIFEST, service=(*MANIFEST.service, third))
+            self.operator.write(Arranged(CommandId(f"arrange {at_ms}"), encode(fleet)))
+        self._change_people(at_ms)
+        self._newcomer = self._newcomer or at_ms % 2 == 0
+
+    def _change_people(self, at_ms: int) -> None:
+        """Submit format 3 operations: move an agent, edit the fleet concurrently, invite a guest."""
+        members, constitution = self.cluster.members, self.cluster.checker.law.council.genesis
+        if at_ms % 2:
+            away = self._agent(at_ms % members.genesis.n)
+            self.operator.write(Moved(CommandId(f"move {at_ms}"), away, "elsewhere"))
+        edits = edits_between(MANIFEST, replace(MANIFEST, earns_trust=True))
+        edited = encode(Edits(edits, encode(MANIFEST)))
+        self.operator.write(Edited(CommandId(f"edit {at_ms}"), edited))
+        once = HashSigner(f"{members.name} guest".encode())
+        held = claim(AgentId(GUEST), constitution, once)
+        command = CommandId(f"invite {at_ms}")
+        self.operator.write(Invited(command, GUEST, once.public_key, held, Duty.ANSWER, at_ms))
+        self._guest = Outbox(members, GUEST, once)
+
+    def _guest_arrives(self) -> None:
+        """Have the invited guest replace the one-time key with a key of their own."""
+        guest, constitution = self._guest, self.cluster.checker.law.council.genesis
+        if guest is None or GUEST not in amendments_of(constitution).invitations:
+            return
+        if not guest.waiting:
+            own = HashSigner(f"{self.cluster.members.name} guest himself {self._epoch}".encode())
+            held = claim(AgentId(GUEST), constitution, own)
+            guest.write(Accepted(GUEST, own.public_key, held))
+
+    def _look_around(self, node: Node) -> None:
+        """Have the agent report a discovered service that is not in the fleet yet."""
+        council, epoch = node.council, node.council.genesis.epoch
+        name = GHOST if node.liar is not None else NEWCOMER
+        said = (node.person, epoch)
+        if (
+            council.law.fold > 1
+            and council.manifest.spec(name) is None
+            and said not in self._looked
+        ):
+            self._looked.add(said)
+            node.outbox.write(Sighted(name))
+
+    # --- coverage ---------------------------------------------------------------------------------
+
+    def _count(self) -> None:
+        cluster = self.cluster
+        if any(node.replica is not None and node.replica.view for node in cluster.honest()):
+            cluster.mark("view change")
+        if cluster.checker.equivocated:
+            cluster.mark("equivocation")
+        if cluster.checker.law.council.convicted:
+            cluster.mark("conviction")
+        if self._epoch:
+            cluster.mark("membership change")
+        if cluster.checker.law.certificates:
+            cluster.mark("certificate")
+        self._count_changes()
+
+    def _count_changes(self) -> None:
+        cluster = self.cluster
+        council = cluster.checker.law.council
+        if council.genesis.policy != cluster.members.genesis.policy:
+            cluster.mark("policy change")
+        if council.law.catalogue != council.founding.catalogue:
+            cluster.mark("format change")
+        if GUEST in council.genesis.operators:
+            cluster.mark("invitation accepted")
+        if amendments_of(council.genesis).places:
+            cluster.mark("place")
+        if council.law.fleet != council.founding.fleet:
+            cluster.mark("fleet change")
+        if council.manifest.spec(NEWCOMER) is not None:
+            cluster.mark("service joined")
+        if council.manifest.spec(GHOST) is not None:
+            raise Violation("a service joined the fleet that only traitors have seen")

@@ -1,0 +1,204 @@
+"""An explicit-state model checker for four replicas, one of which is Byzantine.
+
+The model has one log slot, two views and two submissions. The three honest replicas run the real
+consensus core, and the Byzantine one can send any message that ``Forger`` builds. The network keeps
+every message and may deliver it to its recipients at any time, in any order, once or never. Each
+honest replica may time out once.
+
+Four reductions are used, all sound for the checked properties. A message without a visible effect
+is delivered only just before it matters. Certificates that prove the same thing are merged.
+Accusations are not explored; instead, everything that an honest replica signs is checked not to
+incriminate it. Of the two replicas that lead neither view, only the first is tried as Byzantine,
+because they are symmetric.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from itertools import combinations, permutations
+
+import msgspec
+
+from engine.consensus.checkpoint import Diverged
+from engine.consensus.committee import Committee
+from engine.consensus.messages import Batch, Batches, Proposal, Vote, decode_packet
+from lab.simulator.forger import Forger
+from lab.simulator.members import Members
+from lab.simulator.replica_states import EVERYBODY, Futures, Step, Wire
+from lab.simulator.violation import Violation
+
+N, F = 4, 1
+TRAITORS = (0, 1, 2)
+"""The replicas to try as Byzantine: the primary of view 0, that of view 1, and a backup."""
+TIMEOUT = -1
+Cluster = tuple[int, ...]
+"""A cluster state: one state number for each honest replica."""
+
+
+class Explored(msgspec.Struct):
+    """The result of model checking with one choice of Byzantine replica."""
+
+    traitor: int
+    clusters: int = 0
+    """Number of distinct cluster states."""
+    replicas: int = 0
+    """Number of distinct single-replica states, including intermediate ones."""
+    transitions: int = 0
+    outcomes: dict[str, int] = msgspec.field(default_factory=dict)
+    """Number of states for each decided outcome."""
+    violation: str = ""
+    path: tuple[str, ...] = ()
+    """The steps that led to the violation, one per line."""
+    left: int = 0
+    """Number of states that were found but not expanded. 0 if the search was exhaustive."""
+
+
+class Explorer:
+    """A breadth-first model checker, so that counterexamples are as short as possible."""
+
+    def __init__(self, traitor: int, quorum: int | None = None, views: int = 2) -> None:
+        """Set up the search with replica ``traitor`` as the Byzantine one.
+
+        ``quorum`` overrides the quorum size to break consensus on purpose. With ``views`` set to 1,
+        no replica times out.
+        """
+        self._patience = views > 1
+        members = Members(N, F)
+        committee = Committee(members.genesis, members.verifier)
+        if quorum is not None:
+            committee.quorum = quorum
+        self.found = Explored(traitor)
+        self._wire = Wire(committee)
+        self._batches: dict[Batch, str] = {
+            (members.submission(1),): "a", (members.submission(2),): "b", (): "nothing",
+        }  # fmt: skip
+        a, b = (batch for batch in self._batches if batch)
+        signer = members.signers[members.ids[traitor]]
+        self._forger = Forger(self._wire, signer, traitor, (a, b))
+        self._honest = [
+            Futures(self._wire, members, place) for place in range(N) if place != traitor
+        ]
+        # The primaries of view 0 and view 1 start with different submissions.
+        begun = (it.begin(*(b if it.me == 1 else a)) for it in self._honest)
+        self._from: dict[Cluster, tuple[Cluster, int, tuple[int, ...]] | None] = {
+            tuple(begun): None
+        }
+
+    def run(
+        self, most: int, tell: Callable[[int, int], None] = lambda _seen, _left: None
+    ) -> Explored:
+        """Visit up to ``most`` cluster states, and stop at the first violation.
+
+        ``tell`` is called with the number of states found and the number still to be expanded.
+        """
+        found, waiting = self.found, deque(self._from)
+        here: Cluster = ()
+        try:
+            while waiting:
+                here = waiting.popleft()
+                tell(len(self._from), len(waiting))
+                for after, place, path in self._moves(here):
+                    found.transitions += 1
+                    if after in self._from:
+                        continue
+                    self._from[after] = (here, place, path)
+                    waiting.append(after)
+                    self._check(after)
+                if len(self._from) >= most:
+                    break
+        except (Violation, Diverged, AssertionError) as error:
+            found.violation = str(error) or repr(error)
+            found.path = tuple(self._story(waiting[-1] if waiting else here))
+        found.left = len(waiting)
+        found.clusters, found.replicas = len(self._from), sum(map(len, self._honest))
+        return found
+
+    # --- transitions ------------------------------------------------------------------------------
+
+    def _moves(self, here: Cluster) -> Iterator[tuple[Cluster, int, tuple[int, ...]]]:
+        said = frozenset[int]().union(
+            *(it.said(state) for it, state in zip(self._honest, here, strict=True))
+        )
+        words = sorted(said | self._forger.words(said))
+        for place, (replica, state) in enumerate(zip(self._honest, here, strict=True)):
+            patience = replica.times_out(state) if self._patience else None
+            ends = [(patience.state, (TIMEOUT,))] if patience is not None else []
+            for after, path in (*ends, *self._deliveries(replica, state, words)):
+                yield (*here[:place], after, *here[place + 1 :]), place, path
+
+    def _deliveries(
+        self, replica: Futures, state: int, words: list[int]
+    ) -> Iterator[tuple[int, tuple[int, ...]]]:
+        """Yield each delivery with a visible effect, preceded by the fewest silent ones it needs."""
+        me, messages = replica.me, self._wire.messages
+        words = [
+            it for it in words
+            if messages[it].sender != me and messages[it].target in (EVERYBODY, me)
+        ]  # fmt: skip
+        alone = {word: replica.hears(state, word) for word in words}
+        for word, step in alone.items():
+            if step.loud:
+                yield step.state, (word,)
+        quiet: dict[object, list[int]] = {}
+        for word in words:
+            if alone[word].heard and not alone[word].loud:
+                quiet.setdefault(self._wire.counted_with[word], []).append(word)
+        for together in quiet.values():
+            yield from self._counted(replica, alone, together)
+
+    def _counted(
+        self, replica: Futures, alone: dict[int, Step], together: list[int]
+    ) -> Iterator[tuple[int, tuple[int, ...]]]:
+        """Yield the minimal pairs and triples of votes that have a visible effect only together."""
+        pairs = set[tuple[int, int]]()
+        for first, second in permutations(together, 2):
+            step = replica.hears(alone[first].state, second)
+            if step.loud:
+                pairs.add((first, second))
+                yield step.state, (first, second)
+        for chosen in combinations(together, 3):
+            if pairs.isdisjoint(permutations(chosen, 2)):
+                first, second, third = chosen
+                both = replica.hears(alone[first].state, second)
+                step = replica.hears(both.state, third)
+                if step.loud:
+                    yield step.state, chosen
+
+    # --- invariants -------------------------------------------------------------------------------
+
+    def _check(self, cluster: Cluster) -> None:
+        decided = {
+            batch
+            for it, state in zip(self._honest, cluster, strict=True)
+            if (batch := it.decided(state)) is not None
+        }
+        for batch in decided:
+            if batch not in self._batches:
+                raise Violation("validity: something was decided that nobody submitted")
+        words = sorted(self._batches[batch] for batch in decided)
+        if len(decided) > 1:
+            raise Violation(f"agreement: {' and '.join(words)} are decided at one place")
+        outcome = words[0] if words else "undecided"
+        self.found.outcomes[outcome] = self.found.outcomes.get(outcome, 0) + 1
+
+    # --- counterexamples --------------------------------------------------------------------------
+
+    def _story(self, cluster: Cluster) -> list[str]:
+        lines: list[str] = []
+        while (step := self._from[cluster]) is not None:
+            cluster, place, path = step
+            me = self._honest[place].me
+            told = [f"{me} hears {self._words(it)}" if it >= 0 else f"{me} waits" for it in path]
+            lines += reversed(told)
+        return lines[::-1]
+
+    def _words(self, number: int) -> str:
+        sender, _, frame = self._wire.messages[number]
+        packet = decode_packet(frame)
+        if isinstance(packet, Batches):
+            return f"what [{self._batches[packet.batches[0]]}] holds"
+        assert isinstance(packet, (Vote, Proposal)), "nothing else is on this wire"
+        message = self._wire.committee.read(packet.frame)
+        digest = getattr(message, "digest", None)
+        names = {self._forger.digest(batch): name for batch, name in self._batches.items()}
+        about = f" [{names.get(digest, '?')}]" if digest else ""
+        return f"{message.kind} v{getattr(message, 'view', 0)}{about} from {sender}"

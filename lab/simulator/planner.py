@@ -1,0 +1,163 @@
+"""A simplified agent planner that opens incidents and proposes, assesses and certifies plans.
+
+It follows the same rules as the real planner: everything goes through the log, each statement is
+submitted once, and time enters as ``Elapsed`` operations from the agent's own clock.
+"""
+
+from collections.abc import Iterator
+
+from engine.consensus.cluster.certificate import certificate_digest, sign_body
+from engine.consensus.state_machine import Council, Incident, IncidentStatus
+from engine.consensus.state_machine.authority import role_of
+from engine.consensus.state_machine.step_timeouts import AWAITED_IN
+from engine.core.types import (
+    AgentId,
+    Assessed,
+    Certified,
+    Cited,
+    Cleared,
+    Corroborated,
+    Diagnosed,
+    Elapsed,
+    Opened,
+    Operation,
+    Outdated,
+    Proposed,
+    Recovered,
+    RestartService,
+    Role,
+    Source,
+    SourceKind,
+    Step,
+    Verdict,
+)
+from lab.simulator.fleet import ANOMALY, SUSPECT, Fleet
+from lab.simulator.members import BACK, FRONT, HashSigner
+
+SOURCE = Source(SourceKind.ORCHESTRATOR, BACK)
+DEPUTY_MS = 1_000
+"""Time after which an agent without the detection role opens an incident itself."""
+PATIENCE_MS = 1_200
+"""Timeout for each incident step, measured by the agent's own clock."""
+_LATER = {Step.PROPOSE: 2, Step.PLAN: 4}
+"""Timeout multipliers for steps that must wait for an earlier step."""
+
+
+class Mind:
+    """One simulated agent's planner. As in production, its past statements survive a crash."""
+
+    def __init__(self, agent: AgentId, signer: HashSigner) -> None:
+        self.agent = agent
+        self._signer = signer
+        self._said: set[tuple[object, ...]] = set()
+        self._since: dict[tuple[object, ...], int] = {}
+
+    def speak(self, council: Council, fleet: Fleet, now_ms: int) -> list[Operation]:
+        """Return the new operations that the agent should submit now."""
+        if fleet.broken_since_ms is None and not council.open_incidents:
+            return []
+        found = list(self._open(council, fleet, now_ms))
+        for incident in council.open_incidents:
+            found += self._take_part(council, incident, fleet, now_ms)
+        return found
+
+    def _once(self, *identity: object) -> bool:
+        if identity in self._said:
+            return False
+        self._said.add(identity)
+        return True
+
+    def _open(self, council: Council, fleet: Fleet, now_ms: int) -> Iterator[Operation]:
+        since = fleet.broken_since_ms
+        if since is None or council.open_incidents:
+            return
+        own = role_of(self.agent, council.genesis) is Role.DETECTION
+        key = council.next_key(FRONT)
+        if (own or now_ms - since >= DEPUTY_MS) and self._once("opened", key):
+            yield Opened(key, (ANOMALY,))
+
+    def _take_part(
+        self, council: Council, incident: Incident, fleet: Fleet, now_ms: int
+    ) -> Iterator[Operation]:
+        key, attempt = incident.key, incident.attempt.number
+        broken = fleet.broken_since_ms is not None
+        if council.law.fold > 2:
+            yield from self._in_format_3(incident, fleet)
+        match incident.status:
+            case IncidentStatus.CLAIMED if broken and self.agent not in incident.witnesses:
+                if self._once("seen", key):
+                    yield Corroborated(key, (ANOMALY,))
+            case IncidentStatus.OPEN if self._may(council, incident, Step.DIAGNOSE):
+                if self._once("diagnosed", key, attempt):
+                    yield Diagnosed(key, attempt, (SUSPECT,) if broken else ())
+            case IncidentStatus.DIAGNOSED if self._may(council, incident, Step.PROPOSE):
+                if self._once("proposed", key, attempt):
+                    yield Proposed(key, attempt, fleet.repair(now_ms, council.law))
+            case IncidentStatus.PROPOSED:
+                yield from self._assess(incident, fleet)
+            case IncidentStatus.DECIDED:
+                yield from self._certify(incident)
+            case _:
+                pass
+        if not broken and incident.status in (IncidentStatus.ACTED, IncidentStatus.OPEN):
+            yield from self._recover(council, incident)
+        yield from self._wait(incident, now_ms)
+
+    def _may(self, council: Council, incident: Incident, step: Step) -> bool:
+        duty = Role.DIAGNOSIS if step is Step.DIAGNOSE else Role.RESOLUTION
+        if role_of(self.agent, council.genesis) is duty:
+            return True
+        return council.says_enough(incident.attempt.elapsed.get(step, ()))
+
+    def _assess(self, incident: Incident, fleet: Fleet) -> Iterator[Operation]:
+        for proposal in incident.attempt.proposals.values():
+            if proposal.refused or not self._once("assessed", proposal.digest):
+                continue
+            current = any(
+                isinstance(action, RestartService) and action.generation == fleet.generation
+                for action in proposal.plan.actions
+            )
+            accept = current and fleet.broken_since_ms is not None
+            verdict = Verdict.ACCEPT if accept else Verdict.REJECT
+            yield Assessed(incident.key, proposal.digest, verdict, 800 if accept else 100)
+
+    def _recover(self, council: Council, incident: Incident) -> Iterator[Operation]:
+        key, attempt, case = incident.key, incident.attempt.number, council.cases.get(incident.key)
+        if case is not None and self.agent in case.sources.get(SOURCE, ()):
+            if self._once("cleared", key, attempt):
+                yield Cleared(key, (SOURCE,))
+        elif self._once("recovered", key, attempt, incident.status):
+            yield Recovered(key, attempt)
+
+    def _in_format_3(self, incident: Incident, fleet: Fleet) -> Iterator[Operation]:
+        """Yield the format 3 operations: the agent's evidence source and the outdated plans."""
+        seen = fleet.broken_since_ms is not None and self.agent in incident.witnesses
+        if seen and self._once("cited", incident.key):
+            yield Cited(incident.key, (SOURCE,))
+        for proposal in incident.attempt.proposals.values():
+            named = {
+                it.generation for it in proposal.plan.actions if isinstance(it, RestartService)
+            }
+            if fleet.generation not in named and self._once("outdated", proposal.digest):
+                yield Outdated(incident.key, proposal.digest)
+
+    def _certify(self, incident: Incident) -> Iterator[Operation]:
+        attempt = incident.attempt
+        if attempt.body is None or attempt.chosen is None:
+            return
+        name = certificate_digest(attempt.body)
+        if self._once("certified", name):
+            signature = sign_body(attempt.body, self._signer)
+            yield Certified(incident.key, attempt.chosen, name, signature)
+
+    def _wait(self, incident: Incident, now_ms: int) -> Iterator[Operation]:
+        place = (incident.key, incident.attempt.number, incident.status)
+        waited = now_ms - self._since.setdefault(place, now_ms)
+        if waited < PATIENCE_MS:
+            return
+        for step, statuses in AWAITED_IN.items():
+            if incident.status not in statuses or step is Step.ACT:
+                continue  # The actuator's deadline is the plan's expiry, long after the fault phase.
+            due = waited >= PATIENCE_MS * _LATER.get(step, 1)
+            if due and self._once("elapsed", *place[:2], step):
+                yield Elapsed(incident.key, incident.attempt.number, step)

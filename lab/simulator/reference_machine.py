@@ -1,0 +1,128 @@
+"""A reference state machine over the canonical log, with independent vote counts."""
+
+from engine.consensus.clients import ClientTable
+from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.settings import Settings
+from engine.consensus.state_machine import Council, Happening
+from engine.core.types import (
+    AgentId,
+    Assessed,
+    AuthorId,
+    Certificate,
+    Digest,
+    Entry,
+    Risk,
+    Submission,
+    Verdict,
+)
+from lab.simulator.independent import Notary
+from lab.simulator.members import Members
+from lab.simulator.violation import Violation
+
+DIGEST_EVERY = 8
+"""Interval in entries at which full state digests are compared. Events are compared at every entry."""
+
+
+class Law:
+    """The reference state machine against which all replicas and certificates are checked."""
+
+    def __init__(
+        self, members: Members, settings: Settings, quorum: int | None, byzantine: set[AgentId]
+    ) -> None:
+        """Start at genesis. ``byzantine`` is the shared, growing set of Byzantine key holders."""
+        self._members = members
+        self._quorum = quorum
+        self.epochs = members.epochs(settings, quorum)
+        self.notaries = [Notary(members.genesis, members.verifier, quorum)]
+        """The independent verifier for each epoch."""
+        self._byzantine = byzantine
+        self.council: Council = members.council(settings)
+        self.clients = ClientTable()
+        self.certificates: list[Certificate] = []
+        """The complete certificates, in log order."""
+        self.chains: dict[int, bytes] = {}
+        """The chain digest after each entry."""
+        self._told: dict[int, list[Happening]] = {}
+        self._digests: dict[int, Digest] = {}
+        self._answers: dict[Digest, dict[AuthorId, Assessed]] = {}
+        self._decided: set[tuple[str, int]] = set()
+
+    def extend(self, entry: Entry) -> None:
+        """Apply the next entry of the canonical log.
+
+        Raises:
+            Violation: A certificate breaks the rules, or an honest agent was quarantined.
+        """
+        number = entry.sequence_number
+        told: list[Happening] = []
+        for submission, frame in self.clients.fresh_frames(
+            entry, self.epochs.committee.known_submission
+        ):
+            self._count(submission)
+            happenings = self.council.apply(number, submission, frame)
+            for happening in happenings:
+                # Check now: the epoch may end with this entry, and a replaced agent's vote must
+                # still count.
+                if happening.kind == "certificate":
+                    self._judge(happening)
+            told += happenings
+        if self.epochs.take(entry):
+            charter = self.epochs.constitution
+            assert isinstance(charter, Charter), "every epoch but the first has a charter"
+            before = self.council.genesis.agent_keys()
+            told += self.council.begin(charter)
+            for agent, key in charter.agent_keys().items():
+                if before[agent] != key:
+                    # The successor is a different key holder and casts its own vote.
+                    for given in self._answers.values():
+                        given.pop(AuthorId(agent), None)
+            self.notaries.append(Notary(charter, self._members.verifier, self._quorum))
+        self.chains[number] = self.epochs.head[1]
+        self._told[number] = told
+        if number % DIGEST_EVERY == 0:
+            self._digests[number] = self.council.digest()
+        keys, persons = self.council.genesis.agent_keys(), self._members.persons
+        framed = {it for it in self.council.convicted if persons[keys[it]] not in self._byzantine}
+        if framed:
+            raise Violation(f"honest {sorted(framed)} convicted at {number}")
+
+    def compare(
+        self, agent: AgentId, number: int, told: list[Happening], digest: Digest | None
+    ) -> None:
+        """Compare an agent's events and state digest for an entry with the reference.
+
+        Raises:
+            Violation: They differ.
+        """
+        if told != self._told[number]:
+            raise Violation(f"{agent} folds {number} to something else than the others")
+        if self._digests.get(number) != digest:
+            raise Violation(f"{agent} has another council state at {number}")
+
+    def _count(self, submission: Submission) -> None:
+        for operation in submission.operations:
+            if isinstance(operation, Assessed) and submission.author not in self.council.convicted:
+                given = self._answers.setdefault(operation.proposal, {})
+                given.setdefault(submission.author, operation)
+
+    def _judge(self, happening: Happening) -> None:
+        assert happening.incident is not None, "a certificate is about an incident"
+        attempt = self.council.incidents[happening.incident].attempt
+        certificate = attempt.certificate
+        assert certificate is not None, "told of, so it is complete"
+        assert attempt.chosen is not None, "decided before it was certified"
+        notary = self.notaries[certificate.body.epoch]
+        objection = notary.objection_to_certificate(certificate)
+        if objection:
+            raise Violation(f"a certificate without a quorum: {objection}")
+        place = (str(happening.incident), attempt.number)
+        if place in self._decided:
+            raise Violation(f"two certificates for {place}")
+        self._decided.add(place)
+        genesis = self._members.genesis
+        needed = genesis.quorum if certificate.plan.risk is Risk.HIGH else 2 * genesis.f + 1
+        answers = self._answers.get(attempt.chosen, {}).values()
+        accepts = sum(answer.verdict is Verdict.ACCEPT for answer in answers)
+        if accepts < needed:
+            raise Violation(f"{place} certified with {accepts} accepts of {needed}")
+        self.certificates.append(certificate)

@@ -1,0 +1,115 @@
+"""Execution of the built-in soak test scenarios: restarts of services, agents and the engine."""
+
+import asyncio
+import shlex
+import sys
+from pathlib import Path
+
+from engine.cli import CommandError
+from engine.cli.operator_client import Asking
+from engine.config.loader import Settings
+from engine.consensus.cluster.operator_requests import ReleaseWanted
+from engine.core.codec import Malformed
+from engine.core.signing import KeyFileError
+from engine.core.types import Generation, RestartService, ServiceName
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.supervisord import change as supervisord
+from engine.remediation.resources.bindings import Supervisord, action_by, on_this_machine
+from engine.server.agent_replacement import MAIN
+from lab.soak import shell
+from lab.soak.observed_instance import ObservedRun
+from lab.soak.scenarios import Usual, UsualScene
+
+BACK_WITHIN_S = 90.0
+ORDERED_WITHIN_S = 60.0
+RESTARTED_WITHIN_S = 120.0
+NO_RUN = Generation(0, 0, "-")
+"""Placeholder process instance, because a manual restart applies to whichever one is running."""
+NO_RELEASE = ""
+"""An empty release makes the engine restart with the release that is on disk."""
+
+
+class Usually:
+    """Runner for the built-in soak test scenarios."""
+
+    def __init__(self, watched: ObservedRun, settings: Settings, folder: Path) -> None:
+        self._watched = watched
+        self._resources = on_this_machine(settings.resources)
+        self._folder = folder
+
+    async def play(self, scene: UsualScene) -> str:
+        """Run ``scene``. Return an error message, or an empty string on success."""
+        try:
+            match scene.usual:
+                case Usual.RESTART:
+                    return await self._restart(scene.service)
+                case Usual.WORK:
+                    return await self._work_on(scene.service)
+                case Usual.AGENT:
+                    return await self._end_agent()
+                case Usual.ENGINE:
+                    return await self._start_anew()
+        except (Unreadable, CommandError, Malformed, KeyFileError, OSError) as error:
+            return str(error)
+
+    async def _restart(self, service: str) -> str:
+        """Restart ``service``. Ctrl-C waits for the restart, so the service is not left stopped."""
+        restarting = asyncio.ensure_future(self._have_restarted(service))
+        try:
+            return await asyncio.shield(restarting)
+        finally:
+            await asyncio.wait([restarting])
+
+    async def _have_restarted(self, service: str) -> str:
+        binding = self._resources[service]
+        if isinstance(binding, Supervisord):
+            return await supervisord.restart(binding)
+        line = action_by(binding, RestartService(ServiceName(service), NO_RUN))
+        return (await shell.run(line, self._folder, RESTARTED_WITHIN_S)).objection
+
+    async def _work_on(self, service: str) -> str:
+        why = await self._main("pause", service, "--for", "10m", "--why", "main.py day")
+        if why:
+            return why
+        try:
+            return await self._restart(service) or await self._restart(service)
+        finally:
+            await self._main("resume", service)
+
+    async def _main(self, *words: str) -> str:
+        """Run a ``main.py`` command on the instance. Return an error message or an empty string."""
+        line = shlex.join(
+            [sys.executable, str(MAIN), *words, "--run-dir", str(self._watched.paths.root)]
+        )
+        return (await shell.run(line, self._folder, ORDERED_WITHIN_S)).objection
+
+    async def _end_agent(self) -> str:
+        before = self._agents()
+        if not before:
+            return "the engine runs no agents here"
+        name, pid = next(iter(before.items()))
+        ran = await shell.run(f"kill {pid}", self._folder, RESTARTED_WITHIN_S)
+        return ran.objection or await self._until_back({name: pid})
+
+    async def _start_anew(self) -> str:
+        before = self._agents()
+        asking = Asking(self._watched.paths)
+        await asking.ask(ReleaseWanted(*asking.wished(), NO_RELEASE))
+        return await self._until_back(before)
+
+    def _agents(self) -> dict[str, int]:
+        known = self._watched.screen.state.agents
+        return {name: it.pid for name, it in self._watched.processes().items() if name in known}
+
+    async def _until_back(self, before: dict[str, int]) -> str:
+        """Wait until the agents in ``before`` have new PIDs and the swarm is ready."""
+
+        def is_back() -> bool:
+            now = self._agents()
+            return self._watched.is_ready and all(
+                now.get(name, 0) not in (0, pid) for name, pid in before.items()
+            )
+
+        if await self._watched.until(is_back, BACK_WITHIN_S):
+            return ""
+        return f"the swarm was not ready again within {BACK_WITHIN_S:.0f} s"

@@ -1,0 +1,123 @@
+"""Extraction of each incident's diagnoses and actions, with times, from the ledger. No I/O."""
+
+from collections.abc import Iterable
+
+import msgspec
+
+from chaos.drill.measurement import ActionTaken
+from engine.consensus.cluster.action_catalogue import tag_of
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.consensus.state_machine import Council, Happening, IncidentStatus
+from engine.core.types import Acted, Diagnosed, IncidentKey, OutcomeKind, Repair
+from engine.incidents.postmortem.wording import deed_in_words
+
+
+class Deed(msgspec.Struct, frozen=True):
+    """An action that the swarm executed or attempted."""
+
+    at_ms: int
+    taken: ActionTaken
+    words: str
+
+    @property
+    def changed(self) -> bool:
+        """Whether the action changed, or may have changed, anything."""
+        return self.taken.outcome != OutcomeKind.NOT_DONE
+
+
+class Alarm(msgspec.Struct):
+    """An incident confirmed by more than one agent. Times are Unix milliseconds, or 0 for never."""
+
+    key: IncidentKey
+    opened_ms: int
+    suspects: list[tuple[int, str]] = []
+    """The time and top suspect of each diagnosis."""
+    deeds: list[Deed] = []
+    asked_ms: int = 0
+    """When a plan first waited for approval."""
+    observed_ms: int = 0
+    """When the swarm first reported a plan that it may not execute in observe mode."""
+    handed_over_ms: int = 0
+    closed_ms: int = 0
+    status: IncidentStatus = IncidentStatus.OPEN
+
+    def blamed_by(self, until_ms: int) -> str:
+        """Return the last top suspect before the first action or ``until_ms``, whichever is earlier."""
+        last_ms = min([until_ms, *(it.at_ms for it in self.deeds if it.changed)])
+        heard = [service for at_ms, service in self.suspects if at_ms <= last_ms]
+        return heard[-1] if heard else ""
+
+    def is_open(self, at_ms: int) -> bool:
+        """Check whether the incident was open at ``at_ms``."""
+        return self.opened_ms <= at_ms and not 0 < self.closed_ms <= at_ms
+
+
+_TURNS = {
+    "awaiting approval": "asked_ms",
+    "observed": "observed_ms",
+    "handed over": "handed_over_ms",
+}
+
+
+class Alarms:
+    """A tracker that builds a history of each incident from state machine events."""
+
+    def __init__(self, council: Council) -> None:
+        """Track the incidents of the state machine ``council``."""
+        self._council = council
+        self.found: dict[IncidentKey, Alarm] = {}
+
+    @property
+    def open(self) -> list[Alarm]:
+        """The incidents that are still open."""
+        return [it for it in self.found.values() if not it.closed_ms]
+
+    def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
+        """Process the events that resulted from the next ledger entry."""
+        for it in happenings:
+            if isinstance(it.operation, Acted) and it.kind == "acted":
+                self._act(it.operation, received_ms)
+            if it.incident is None or it.kind == "ignored":
+                continue
+            if it.kind == "open":
+                self.found.setdefault(it.incident, Alarm(it.incident, received_ms))
+                self._recall(it.incident, received_ms)
+            alarm = self.found.get(it.incident)
+            if alarm is not None:
+                self._hear(alarm, it, received_ms)
+
+    def _recall(self, key: IncidentKey, at_ms: int) -> None:
+        """Record a diagnosis that was made before a second agent confirmed the incident."""
+        incident = self._council.incidents.get(key)
+        said = incident.last_diagnosis if incident is not None else None
+        if said is not None and said.hypotheses:
+            self.found[key].suspects.append((at_ms, said.hypotheses[0].service))
+
+    def _hear(self, alarm: Alarm, it: Happening, at_ms: int) -> None:
+        incident = self._council.incidents.get(alarm.key)
+        if incident is not None:
+            alarm.status = incident.status
+        if isinstance(it.operation, Diagnosed) and it.operation.hypotheses:
+            alarm.suspects.append((at_ms, it.operation.hypotheses[0].service))
+        turn = _TURNS.get(it.kind)
+        if turn is not None and not getattr(alarm, turn):
+            setattr(alarm, turn, at_ms)
+        if it.kind == "closed":
+            alarm.closed_ms, alarm.status = at_ms, IncidentStatus(it.note)
+
+    def _act(self, acted: Acted, at_ms: int) -> None:
+        found = self._certified(acted)
+        if found is None or found[0] not in self.found:
+            return
+        key, action = found
+        taken = ActionTaken(tag_of(action), action.service, str(acted.outcome), None)
+        self.found[key].deeds.append(Deed(at_ms, taken, deed_in_words(action)))
+
+    def _certified(self, acted: Acted) -> tuple[IncidentKey, Repair] | None:
+        """Return the incident and the certified action that ``acted`` reports on, or None."""
+        for incident in self._council.incidents.values():
+            for attempt in incident.attempts:
+                allowed = attempt.certificate
+                if allowed is not None and certificate_digest(allowed.body) == acted.certificate:
+                    return incident.key, allowed.plan.actions[acted.step]
+        return None

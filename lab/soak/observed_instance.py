@@ -1,0 +1,166 @@
+"""Observation of the instance under a soak test: its ledger, readiness and resource use."""
+
+import asyncio
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from chaos.drill.observation import Screen
+from engine.cli import CommandError
+from engine.cli.operator_client import Asking
+from engine.cli.submit import have_ordered
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.core.process.supervisor import ProcessState, read_states
+from engine.core.signing import KeyFileError
+from engine.core.types import CommandId, Ended, Ending, IncidentKey
+from engine.incidents.postmortem.ledger_reader import LedgerFold
+from engine.stream.local_instances import live_runs
+from engine.stream.state import Health
+from lab.bench.idle_cost import cpu_seconds
+from lab.soak import shell
+from lab.soak.incident_history import Alarm, Alarms
+from lab.soak.table import Cost
+
+POLL_S = 0.25
+ORDERED_WITHIN_S = 20.0
+COUNTED_WITHIN_S = 10.0
+
+
+def now_ms() -> int:
+    """Return the current time in Unix milliseconds, the clock that the engine's ledger uses."""
+    return time.time_ns() // 1_000_000
+
+
+def pids_of(paths: RunPaths) -> list[int]:
+    """Return the PIDs of the instance at ``paths``, with the engine first."""
+    root = str(paths.root.resolve())
+    pids = [it.pid for it in live_runs() if it.root == root]
+    return pids + [it.pid for it in read_states(paths.processes).values() if it.pid]
+
+
+class ObservedRun:
+    """An external view of a running Incident Commander instance."""
+
+    def __init__(self, paths: RunPaths) -> None:
+        """Open the ledger of the instance at ``paths``.
+
+        Raises:
+            Malformed: The ledger is missing or damaged.
+        """
+        self.paths = paths
+        self.screen = Screen(paths)
+        self._fold = LedgerFold(paths.engine_ledger)
+        self._replay = self._fold.replay()
+        self._alarms = Alarms(self._replay.council)
+
+    @property
+    def fleet(self) -> Manifest:
+        """The currently monitored services, according to the ledger."""
+        return self._replay.council.manifest
+
+    @property
+    def alarms(self) -> list[Alarm]:
+        """All incidents so far."""
+        return list(self._alarms.found.values())
+
+    @property
+    def open(self) -> list[Alarm]:
+        """The incidents that are still open."""
+        return self._alarms.open
+
+    def poll(self) -> None:
+        """Apply the new ledger entries.
+
+        Raises:
+            Malformed: The ledger is damaged.
+        """
+        for step in self._fold.follow(self._replay):
+            self._alarms.ordered(step.happenings, step.received_ms)
+
+    async def until(self, wanted: Callable[[], bool], within_s: float) -> bool:
+        """Follow the ledger until ``wanted`` returns true. Return False after ``within_s`` seconds."""
+        deadline = time.monotonic() + within_s
+        while True:
+            self.poll()
+            if wanted():
+                return True
+            if time.monotonic() >= deadline:
+                return False
+            await asyncio.sleep(POLL_S)
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the swarm is ready to repair and all its agents are healthy."""
+        state = self.screen.state
+        is_there = state.swarm is not None and state.swarm.ready
+        return is_there and all(it.health is Health.OK for it in state.agents.values())
+
+    def processes(self) -> dict[str, ProcessState]:
+        """Return the states of the processes that the engine supervises."""
+        return read_states(self.paths.processes)
+
+    async def end_open(self) -> list[str]:
+        """Resolve all open incidents as the operator. Return an error message for each failure."""
+        left = []
+        for alarm in self.open:
+            incident = self._replay.council.incidents[alarm.key]
+
+            def order(
+                command: CommandId, key: IncidentKey = alarm.key, version: int = incident.version
+            ) -> Ended:
+                said = "nothing is wrong any more (main.py day)"
+                return Ended(command, key, version, Ending.MENDED, said)
+
+            try:
+                await have_ordered(Asking(self.paths), order, ORDERED_WITHIN_S)
+            except (CommandError, Malformed, KeyFileError) as error:
+                left.append(f"{alarm.key}: {error}")
+        self.poll()
+        return left
+
+
+class Meter:
+    """A meter for the swarm's CPU time and the number of requests that it sends to the fleet."""
+
+    def __init__(self, paths: RunPaths, requests: str, folder: Path) -> None:
+        """Set up the meter. ``requests`` is an optional command that prints the request count.
+
+        The command runs in ``folder``.
+        """
+        self._paths = paths
+        self._requests = requests
+        self._folder = folder
+        self._began_s = 0.0
+        self._used: dict[int, float] = {}
+        self._asked: int | None = None
+
+    async def begin(self) -> None:
+        """Start measuring."""
+        self._asked = await self._count()
+        self._began_s, self._used = time.monotonic(), self._processor_s()
+
+    async def end(self) -> Cost:
+        """Return the cost since ``begin`` was called."""
+        used, asked = self._processor_s(), await self._count()
+        span_s = time.monotonic() - self._began_s
+        processor_s = sum(max(0.0, it - self._used.get(pid, 0.0)) for pid, it in used.items())
+        if asked is None or self._asked is None or asked < self._asked:
+            # A lower count than before means that the request log was rotated.
+            return Cost(span_s, processor_s)
+        return Cost(span_s, processor_s, span_s, asked - self._asked)
+
+    def _processor_s(self) -> dict[int, float]:
+        found = {}
+        for pid in pids_of(self._paths):
+            with suppress(OSError):
+                found[pid] = cpu_seconds(pid)
+        return found
+
+    async def _count(self) -> int | None:
+        if not self._requests:
+            return None
+        ran = await shell.run(self._requests, self._folder, COUNTED_WITHIN_S)
+        return int(ran.said) if ran.said.isdecimal() else None

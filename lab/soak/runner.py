@@ -1,0 +1,204 @@
+"""Execution of soak test scenarios in sequence, waiting after each until no incident is open."""
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Coroutine
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from engine.cli import CommandError
+from engine.config.loader import Settings
+from lab.soak import shell
+from lab.soak.builtin_runner import Usually
+from lab.soak.observed_instance import Meter, ObservedRun, now_ms
+from lab.soak.progress import Kept, Result
+from lab.soak.scenarios import Day, OwnScene, UsualScene
+from lab.soak.scoring import Answer, Played, judge
+
+CALM_WITHIN_S = 150.0
+"""Time after which incidents that are still open are resolved with an operator command."""
+SETTLED_S = 10.0
+"""Time for which an outcome must hold before the fault is removed, as another repair may follow."""
+LOOK_EVERY_S = 2.0
+LOOK_WITHIN_S = 15.0
+WELL_WITHIN_S = 60.0
+END_WITHIN_S = 180.0
+_ANSWERED = frozenset(
+    {Answer.MENDED, Answer.HANDED_OVER, Answer.ASKED, Answer.OBSERVED, Answer.OVER}
+)
+Say = Callable[[str], None]
+
+
+class Player:
+    """Runner that executes scenarios on a fleet and scores the swarm's responses."""
+
+    def __init__(
+        self, day: Day, folder: Path, watched: ObservedRun, settings: Settings, kept: Kept, say: Say
+    ) -> None:
+        """Set up the runner. The commands of ``day`` run in ``folder``, and ``say`` gets progress."""
+        self._day = day
+        self._folder = folder
+        self._watched = watched
+        self._usually = Usually(watched, settings, folder)
+        self._kept = kept
+        self._say = say
+
+    async def play(self, scene: OwnScene | UsualScene) -> Result:
+        """Run ``scene`` and return its result.
+
+        Raises:
+            CommandError: The scenario left the fleet broken.
+        """
+        meter = Meter(self._watched.paths, self._day.requests, self._folder)
+        await meter.begin()
+        if isinstance(scene, UsualScene):
+            played = await self._quiet(lambda: self._usually.play(scene))
+        elif scene.quiet or scene.planned:
+            played = await self._quiet(lambda: self._happen(scene))
+        else:
+            played = await self._break(scene)
+        return Result(judge(scene, played, self._watched.alarms), await meter.end())
+
+    async def end_standing(self) -> None:
+        """Undo a fault that an interrupted soak test left active."""
+        undo = self._kept.sofar.standing
+        if undo:
+            self._say(f"the last day was cut off; ending what it left: {undo}")
+            await self._undo(undo)
+
+    # --- scenarios --------------------------------------------------------------------------------
+
+    async def _quiet(self, happen: Callable[[], Coroutine[None, None, str]]) -> Played:
+        began_ms = now_ms()
+        why_not = await happen()
+        ended_ms = now_ms()
+        await self._calm()
+        return Played(began_ms, ended_ms, now_ms(), why_not=why_not)
+
+    async def _happen(self, scene: OwnScene) -> str:
+        """Run a fault-free scenario and return an error message, or an empty string.
+
+        With an ``end`` command it stays active for ``lasts_s``. Otherwise it ends when its command does.
+        """
+        if not scene.end:
+            return (await shell.run(scene.begin, self._folder, scene.lasts_s)).objection
+        async with self._undone(scene):
+            ran = await shell.run(scene.begin, self._folder, scene.lasts_s)
+            if not ran.objection:
+                await self._watched.until(lambda: False, scene.lasts_s)
+        return ran.objection
+
+    async def _break(self, scene: OwnScene) -> Played:
+        """Inject a fault, wait for the swarm's response, and remove the fault.
+
+        Raises:
+            CommandError: Users are still affected after the fault was removed.
+        """
+        users = Users(scene.works or self._day.works, self._folder)
+        if not await users.served_within(WELL_WITHIN_S):
+            at_ms = now_ms()
+            return Played(at_ms, at_ms, at_ms, why_not="users were not served before it began")
+        began_ms = now_ms()
+        well = None
+        async with self._undone(scene):
+            looking = asyncio.create_task(users.until_hurt(began_ms))
+            try:
+                ran = await shell.run(scene.begin, self._folder, scene.lasts_s)
+                if not ran.objection:
+                    await self._until_answered(scene, began_ms)
+                    well = await users.served_within(LOOK_EVERY_S) if users.asked else None
+            finally:
+                looking.cancel()
+                await asyncio.wait([looking])
+            ended_ms = now_ms()
+        if not await users.served_within(WELL_WITHIN_S):
+            # Stop, because all later scenarios would run on a broken fleet.
+            raise CommandError(
+                f"{scene.name} was ended, and users are still not served: mend that, then give the same "
+                f"command again; its end is: {scene.end or 'none'}"
+            )
+        await self._calm()
+        hurt_ms = users.hurt_ms if users.asked else None
+        return Played(began_ms, ended_ms, now_ms(), hurt_ms, well, ran.objection)
+
+    async def _until_answered(self, scene: OwnScene, began_ms: int) -> None:
+        """Wait until the swarm's response is clear, for at most the scenario's ``lasts_s``."""
+        since_ms: list[int] = []
+
+        def is_answered() -> bool:
+            at_ms = now_ms()
+            found = judge(scene, Played(began_ms, at_ms, at_ms + 1), self._watched.alarms)
+            if found.noticed_s is None or found.answer not in _ANSWERED:
+                since_ms.clear()
+                return False
+            since_ms.append(at_ms)
+            return at_ms - since_ms[0] >= 1_000 * SETTLED_S
+
+        await self._watched.until(is_answered, scene.lasts_s)
+
+    @asynccontextmanager
+    async def _undone(self, scene: OwnScene) -> AsyncGenerator[None]:
+        """Run the scenario's ``end`` command after the block, even if this process or machine crashes."""
+        self._kept.stand(scene.end)
+        async with shell.guarding(scene.end, self._folder):
+            try:
+                yield
+            finally:
+                await self._undo(scene.end)
+
+    async def _undo(self, line: str) -> None:
+        ran = await shell.run(line, self._folder, END_WITHIN_S) if line else None
+        if ran is not None and ran.objection and (ran.said or ran.code is None):
+            # Often harmless: the swarm may already have started the service.
+            self._say(f"  at its end {ran.objection}")
+        self._kept.stand("")
+
+    async def _calm(self) -> None:
+        """Wait until no incident is open and the time for late reports has passed."""
+        ended_ms = now_ms()
+
+        def is_calm() -> bool:
+            return not self._watched.open and now_ms() - ended_ms >= 1_000 * self._day.after_s
+
+        if not await self._watched.until(is_calm, CALM_WITHIN_S):
+            names = ", ".join(it.key for it in self._watched.open)
+            self._say(f"  still open after {CALM_WITHIN_S:.0f} s, ended as people would: {names}")
+            for why in await self._watched.end_open():
+                self._say(f"  {why}")
+
+
+class Users:
+    """A check of whether users are served, using the soak test's ``works`` command."""
+
+    def __init__(self, works: str, folder: Path) -> None:
+        self.asked = bool(works)
+        self.hurt_ms = 0
+        """Time of the last successful check before the first failure, or 0 if none failed.
+
+        Using the earlier time never understates the outage.
+        """
+        self._works = works
+        self._folder = folder
+
+    async def served(self) -> bool:
+        """Check whether users are served now."""
+        ran = await shell.run(self._works, self._folder, LOOK_WITHIN_S)
+        return ran.code == 0
+
+    async def served_within(self, within_s: float) -> bool:
+        """Wait up to ``within_s`` for users to be served. Without a command, assume that they are."""
+        deadline = asyncio.get_running_loop().time() + within_s
+        while self.asked and not await self.served():
+            if asyncio.get_running_loop().time() >= deadline:
+                return False
+            await asyncio.sleep(LOOK_EVERY_S)
+        return True
+
+    async def until_hurt(self, served_ms: int) -> None:
+        """Check repeatedly until the first failure. ``served_ms`` is the last known healthy time."""
+        while self.asked:
+            looked_ms = now_ms()
+            if not await self.served():
+                self.hurt_ms = served_ms
+                return
+            served_ms = looked_ms
+            await asyncio.sleep(LOOK_EVERY_S)

@@ -1,0 +1,210 @@
+"""Soak test scenarios: custom ones from a file and built-in ones for every fleet. No I/O."""
+
+from collections.abc import Sequence
+from enum import StrEnum
+from typing import Annotated
+
+import msgspec
+
+from engine.config.loader import Settings
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import parsed
+from engine.core.types import Knob
+from engine.remediation.resources.bindings import on_this_machine
+from engine.telemetry.adapters.synthetic_probe import entry_of
+
+Name = Annotated[str, msgspec.Meta(pattern=r"^[a-z0-9][a-z0-9_-]{0,39}\Z")]
+Seconds = Annotated[float, msgspec.Meta(gt=0, le=3_600)]
+Line = Annotated[str, msgspec.Meta(max_length=4_000)]
+LASTS_S = 120.0
+AFTER_S = 20.0
+"""Default wait for late reports after a scenario. Health checks run every few seconds."""
+PEOPLE, ITSELF, RESTART = "people", "itself", "restart"
+REPAIRS = frozenset({"restart-service", "roll-back", "end-session", "flush-cache", *map(str, Knob)})
+"""Repair names as in the action catalog. A file may shorten ``restart-service`` to ``restart``."""
+
+
+class Scene(msgspec.Struct, frozen=True, kw_only=True):
+    """A soak test scenario and the response that is expected from the swarm."""
+
+    name: Name
+    about: str = ""
+    """A short description for display."""
+    quiet: bool = False
+    """Whether the scenario has no fault, so that any incident is a false alarm."""
+    planned: bool = False
+    """Whether it is fault-free work in a maintenance window. Incidents are allowed; actions are not."""
+    blame: str | tuple[str, ...] = ()
+    """The services that count as a correct root cause."""
+    mends: str | tuple[str, ...] = ()
+    """The remedies that count as correct.
+
+    Each is ``restart`` or another repair of a blamed service, ``people`` (escalation) or ``itself``
+    (self-recovery).
+    """
+    lasts_s: Seconds = LASTS_S
+    """Maximum duration. A fault is removed earlier once the outcome is clear."""
+
+    @property
+    def blamed(self) -> tuple[str, ...]:
+        """``blame`` as a tuple."""
+        return (self.blame,) if isinstance(self.blame, str) else self.blame
+
+    @property
+    def remedies(self) -> tuple[str, ...]:
+        """``mends`` as a tuple."""
+        return (self.mends,) if isinstance(self.mends, str) else self.mends
+
+    def mended_by(self, action: str, service: str) -> bool:
+        """Check whether the catalog action ``action`` on ``service`` is an acceptable remedy."""
+        named = {"restart-service" if it == RESTART else it for it in self.remedies}
+        return action in named and service in self.blamed
+
+
+class OwnScene(Scene, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A user-defined scenario with the shell commands that start and end it."""
+
+    begin: Line
+    end: Line = ""
+    works: Line = ""
+    """A command that exits with 0 while users are served. It overrides the file's ``works``."""
+
+    def __post_init__(self) -> None:
+        """Reject scenarios whose expectations are missing, contradictory or unknown."""
+        if self.quiet or self.planned:
+            if self.blamed or self.remedies:
+                raise ValueError(
+                    f"{self.name} is quiet: it has nobody to blame, and nothing mends it"
+                )
+            return
+        if not self.blamed or not self.remedies:
+            raise ValueError(f"{self.name}: write quiet = true, or whom to blame and what mends it")
+        known = {PEOPLE, ITSELF, RESTART, *REPAIRS}
+        wrong = next((it for it in self.remedies if it not in known), None)
+        if wrong is not None:
+            raise ValueError(
+                f"{self.name}: mends is {wrong!r}; it can be {', '.join(sorted(known))}"
+            )
+
+
+class Usual(StrEnum):
+    """The kinds of built-in scenarios, which apply to any monitored fleet."""
+
+    RESTART = "restart"
+    """A service is restarted through its orchestrator."""
+    WORK = "work"
+    """A service is restarted during a maintenance window set by ``main.py pause``."""
+    AGENT = "agent"
+    """An agent is terminated and restarts."""
+    ENGINE = "engine"
+    """The engine restarts, together with all agents."""
+
+
+class UsualScene(Scene, frozen=True, kw_only=True):
+    """A built-in scenario that needs no configuration."""
+
+    usual: Usual
+    service: str = ""
+
+
+class Day(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The contents of a soak test file."""
+
+    scene: tuple[OwnScene, ...] = ()
+    works: Line = ""
+    """A command that exits with 0 while users are served. It detects the start and end of impact."""
+    requests: Line = ""
+    """A command that prints how many requests the fleet has received from the swarm so far."""
+    without: tuple[str, ...] = ()
+    """Names of the built-in scenarios to skip."""
+    after_s: Seconds = AFTER_S
+    """Minimum time to wait for late incident reports after each scenario."""
+
+
+def read_day(text: str) -> Day:
+    """Parse the text of a soak test file.
+
+    Raises:
+        Malformed: The file is invalid. The message gives the location and the fix.
+    """
+    try:
+        return msgspec.convert(parsed(text), Day)
+    except msgspec.ValidationError as error:
+        raise Malformed(f"{error}; see docs/drills.md for the form") from None
+
+
+def usual_scenes(manifest: Manifest, settings: Settings) -> list[UsualScene]:
+    """Return the built-in scenarios for a fleet with these ``settings``."""
+    local = on_this_machine(settings.resources)
+    names = [it.name for it in manifest.service if it.name in local]
+    found = [
+        UsualScene(
+            name=f"restart-{name}", about=f"{name} is restarted by hand", quiet=True,
+            usual=Usual.RESTART, service=name,
+        )
+        for name in names
+    ]  # fmt: skip
+    # Do maintenance on the least critical service: avoid the entry service and stateful ones.
+    spared: set[str] = {it.name for it in manifest.service if it.stateful}
+    spared.add(settings.promise.service if settings.promise is not None else entry_of(manifest))
+    by_cost = sorted(names, key=lambda it: (it in spared, len(manifest.callers_of(it))))
+    for name in by_cost[:1]:
+        about = f"{name} is paused, and restarted twice"
+        found.append(
+            UsualScene(
+                name="planned-work", about=about, planned=True, usual=Usual.WORK, service=name
+            )
+        )
+    return [
+        *found,
+        UsualScene(name="agent-restarts", about="an agent is ended", quiet=True, usual=Usual.AGENT),
+        UsualScene(
+            name="engine-restarts",
+            about="engine and agents start anew",
+            quiet=True,
+            usual=Usual.ENGINE,
+        ),
+    ]
+
+
+def scenes_of(day: Day, manifest: Manifest, settings: Settings) -> list[OwnScene | UsualScene]:
+    """Return all scenarios of a soak test, with faults and fault-free scenarios interleaved.
+
+    Raises:
+        Malformed: Two scenarios have the same name, or a service is not in the fleet.
+    """
+    usual = usual_scenes(manifest, settings)
+    _check(day, manifest, [it.name for it in usual])
+    kept = [it for it in usual if it.name not in day.without]
+    faults = [it for it in day.scene if not (it.quiet or it.planned)]
+    quiet: list[OwnScene | UsualScene] = [
+        *kept,
+        *(it for it in day.scene if it.quiet or it.planned),
+    ]
+    return _in_turns(quiet, faults)
+
+
+def _in_turns(
+    quiet: Sequence[OwnScene | UsualScene], faults: Sequence[OwnScene]
+) -> list[OwnScene | UsualScene]:
+    """Merge both lists evenly, keeping the order of each. On a tie, the fault-free one is first."""
+    placed = [((at + 0.5) / len(quiet), 0, it) for at, it in enumerate(quiet)]
+    placed += [((at + 0.5) / len(faults), 1, it) for at, it in enumerate(faults)]
+    ordered = sorted(placed, key=lambda it: it[:2])
+    return [it for _, _, it in ordered]
+
+
+def _check(day: Day, manifest: Manifest, usual: Sequence[str]) -> None:
+    names = [*usual, *(it.name for it in day.scene)]
+    twice = next((it for it in names if names.count(it) > 1), None)
+    if twice is not None:
+        raise Malformed(f"two scenes are called {twice}; rename one")
+    unknown = next((it for it in day.without if it not in usual), None)
+    if unknown is not None:
+        raise Malformed(f"without has {unknown!r}; it can have {', '.join(usual)}")
+    for scene in day.scene:
+        stranger = next((it for it in scene.blamed if manifest.spec(it) is None), None)
+        if stranger is not None:
+            known = ", ".join(it.name for it in manifest.service)
+            raise Malformed(f"{scene.name} blames {stranger!r}; the fleet has {known}")

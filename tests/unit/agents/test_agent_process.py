@@ -1,0 +1,78 @@
+"""What an agent's process says of itself, and from when on it is silent."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from engine.consensus.bus.memory import MemoryBus
+from engine.consensus.clients import submission_in
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.ledger.snapshot import digest_of_state
+from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper
+from engine.consensus.ledger.sqlite import SqliteLedger
+from engine.consensus.vote_log import VoteLog
+from engine.core.clock import SystemClock
+from engine.core.codec import decode
+from engine.core.paths import RunPaths
+from engine.core.types import AgentId, Summed, Vitals
+from engine.server.agent_process import Agent
+from tests.court import AGENTS, COMMUNICATION, MANIFEST, Court, signer_of
+from tests.unit.consensus.ledger.chronicle import Chronicle
+from tests.until import until
+
+
+def begun(agent: AgentId, chronicle: Chronicle, paths: RunPaths, bus: MemoryBus) -> Agent:
+    """An agent that has the whole log."""
+    folder = paths.successor(agent, 0)
+    paths.make_private(folder)
+    ledger = SqliteLedger(folder / "ledger.sqlite", chronicle.genesis)
+    ledger.append(chronicle.entries, 0)
+    ledger.close()
+    VoteLog(folder / "votes", may_begin=True).close()
+    constitution = (chronicle.genesis, Court().rules, MANIFEST)
+    return Agent(agent, signer_of(agent), constitution, paths, bus, SystemClock())
+
+
+@pytest.mark.parametrize("agent", [AGENTS[0], COMMUNICATION])
+async def test_whoever_is_replaced_no_longer_says_how_its_place_is(
+    agent: AgentId, tmp_path: Path
+) -> None:
+    chronicle, bus = Chronicle(tmp_path), MemoryBus()
+    replica: list[bytes] = []
+    vitals: list[Vitals] = []
+    await bus.subscribe("head.*", lambda _, payload: replica.append(payload))
+    await bus.subscribe("status.*", lambda _, payload: vitals.append(decode(payload, Vitals)))
+    process = begun(agent, chronicle, RunPaths(tmp_path / "run").make(), bus)
+
+    running = asyncio.create_task(process.run())
+    await until(lambda: replica)
+    running.cancel()
+    await asyncio.gather(running, return_exceptions=True)
+
+    assert [it.agent for it in vitals] == ([] if agent == COMMUNICATION else [agent])
+
+
+async def test_an_agent_says_what_the_log_led_to_where_that_is_due(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(SnapshotKeeper.__init__.__kwdefaults__, "period", 16)
+    chronicle, bus = Chronicle(tmp_path), MemoryBus()
+    said: list[Summed] = []
+
+    def heard(_subject: str, payload: bytes) -> None:
+        operations = submission_in(payload).operations
+        said.extend(it for it in operations if isinstance(it, Summed))
+
+    await bus.subscribe(f"submit.{AGENTS[0]}", heard)
+    process = begun(AGENTS[0], chronicle, RunPaths(tmp_path / "run").make(), bus)
+
+    running = asyncio.create_task(process.run())
+    await until(lambda: said)
+    running.cancel()
+    await asyncio.gather(running, return_exceptions=True)
+
+    replay, last = Replay(chronicle.court.new_council()), len(chronicle.entries) // 16 * 16
+    for entry in chronicle.entries[:last]:
+        replay.apply(entry)
+    assert said[0] == Summed(last, digest_of_state(replay.state()))

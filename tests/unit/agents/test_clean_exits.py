@@ -1,0 +1,59 @@
+"""A database that was sent SIGTERM ends with 0: five agents have it started again, and nobody else."""
+
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.core.lifecycle import Life, State
+from engine.core.types import Assessed, Generation, Operation, Proposed, ServiceName, Verdict
+from engine.notify.summary.actions import changes_before
+from engine.telemetry.samples import LinkSeen, StatusSeen
+from engine.telemetry.sliding_window import USERS
+from tests.court import MANIFEST
+from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
+
+POSTGRES = ServiceName("postgres")
+
+
+class Site(Fleet):
+    """Pages that need the database; every agent asks for one each second."""
+
+    failed = ended_ms = 0
+
+    def live(self, seconds: int, *, pages_fail: bool = False) -> list[Operation]:
+        said: list[Operation] = []
+        for _ in range(seconds):
+            self.failed += pages_fail
+            self.tell(LinkSeen(self.now_ms, USERS, "gateway", self.now_ms // 1_000, self.failed))
+            said += self.pass_s(1)
+        return said
+
+    def tell(self, *seen) -> None:
+        """All run, but for the database once it has ended."""
+        super().tell(*(self._with_end(it) if isinstance(it, StatusSeen) else it for it in seen))
+
+    def _with_end(self, seen: StatusSeen) -> StatusSeen:
+        if not self.ended_ms:
+            return seen
+        life = Life(State.ENDED, self.ended_ms)
+        ended = ServiceStatus(POSTGRES, False, Generation(7, LONG_AGO_MS, "1"), "code 0", life=life)
+        runs = tuple(ended if it.name == POSTGRES else it for it in seen.status.services)
+        return StatusSeen(seen.at_ms, FleetStatus(runs))
+
+
+def test_a_database_that_ended_is_to_be_started_once_pages_fail() -> None:
+    site = Site()
+    site.live(20)
+    site.ended_ms = site.now_ms
+    assert MANIFEST.is_server(POSTGRES)
+    site.live(20)
+    assert not site.court.council.open_incidents
+
+    said = site.live(20, pages_fail=True)
+
+    proposed = [it for it in said if isinstance(it, Proposed)]
+    assert proposed
+    assert {action.service for it in proposed for action in it.plan.actions} == {POSTGRES}
+    verdicts = {it.verdict for it in said if isinstance(it, Assessed)}
+    assert Verdict.ACCEPT in verdicts
+    assert Verdict.REJECT not in verdicts
+    (incident,) = site.court.council.open_incidents
+    before = changes_before(incident, site.court.council, site.now_ms)
+    assert [it.text for it in before] == ["postgres ended by itself"]

@@ -1,0 +1,158 @@
+"""What an orchestrator says is at fault decides whether the swarm acts or people are called."""
+
+from msgspec.structs import replace
+
+from engine.agents.diagnosis import rank
+from engine.agents.orchestrator_findings import standing_complaint
+from engine.consensus.cluster.findings import Complaint, ComplaintKind, remedy_in
+from engine.consensus.cluster.fleet_manifest import ReleaseChange
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import Alteration, Doer, FaultKind, ServiceName
+from engine.remediation.resources.bindings import Kubernetes
+from engine.server.paging import handed_over
+from tests.court import DETECTION
+from tests.unit.agents.test_several_incidents import ActingSwarm
+
+PAYMENTS = ServiceName("payments")
+MISSING = Complaint(ComplaintKind.MISSING, "Secret payments-key")
+
+
+def complain(swarm: ActingSwarm, *complaints: Complaint, ago_ms: int = 0) -> None:
+    since_ms = swarm.stream.now_ms - ago_ms
+    told = tuple(replace(it, since_ms=since_ms) for it in complaints)
+    swarm.stream.status[PAYMENTS] = replace(swarm.stream.status[PAYMENTS], complaints=told)
+
+
+def until_people_have_it(swarm: ActingSwarm, within: int) -> str:
+    """What they are told."""
+    for _ in range(within):
+        swarm.live(1)
+        assert swarm.act() == [], "nothing may be changed"
+        if any(it.status is IncidentStatus.HANDED_OVER for it in swarm.incidents):
+            (alarm,) = handed_over(swarm.court.council, swarm.windows[DETECTION])
+            return alarm.in_words
+    raise AssertionError(f"people were not told: {swarm.incidents}")
+
+
+def test_a_new_release_that_does_not_start_is_for_people_though_the_old_one_serves() -> None:
+    swarm = ActingSwarm()
+    swarm.live(30)
+    complain(swarm, replace(MISSING, serves=True, is_new_release=True))
+    swarm.live(50)
+    assert not swarm.incidents, "pods may take a minute to start"
+
+    words = until_people_have_it(swarm, 60)
+
+    assert words == (
+        "payments: its orchestrator names what is at fault; create what is missing, or correct its name: "
+        "kubectl describe secret (“Secret payments-key does not exist, or lacks a key”)"
+    )
+    (incident,) = swarm.incidents
+    assert incident.last_diagnosis is not None
+    assert incident.last_diagnosis.hypotheses[0].kind is FaultKind.BAD_DEPLOY
+    complain(swarm)
+    swarm.until_all_closed(30)
+
+
+def test_a_new_release_that_ends_at_once_is_suspected_as_soon_as_its_log_says_what_is_wrong() -> (
+    None
+):
+    swarm = ActingSwarm()
+    swarm.live(30)
+    ends = Complaint(ComplaintKind.ENDS, "Deployment payments", detail="code 2", serves=True)
+    complain(swarm, replace(ends, is_new_release=True))
+    now_ms = swarm.stream.now_ms
+    coming = ReleaseChange("2@b", now_ms)
+    swarm.stream.status[PAYMENTS] = replace(swarm.stream.status[PAYMENTS], coming=coming)
+    swarm.live(5)
+    window = swarm.windows[DETECTION]
+
+    assert standing_complaint(window, PAYMENTS, swarm.stream.now_ms) is None
+    kinds = rank(window, swarm.court.council.manifest, swarm.stream.now_ms).hypotheses
+    assert (kinds[0].service, kinds[0].kind) == (PAYMENTS, FaultKind.BAD_DEPLOY)
+    told = swarm.court.council.lives[PAYMENTS][-1]
+    assert (told.what, told.by, told.at_ms, told.new) == (
+        Alteration.RELEASED,
+        Doer.DEPLOYMENT,
+        now_ms,
+        "2@b",
+    )
+
+    swarm.live(70)
+    binding = Kubernetes("prod", "shop", "payments")
+    (alarm,) = handed_over(swarm.court.council, window, swarm.stream.now_ms, {PAYMENTS: binding})
+    back = "kubectl --context prod --namespace shop rollout undo deployment/payments"
+    assert alarm.remedy == f"take its new release back: {back}"
+    complain(swarm)
+    swarm.stream.live(1, window)
+    (alarm,) = handed_over(swarm.court.council, window, swarm.stream.now_ms, {PAYMENTS: binding})
+    assert alarm.why == "what its orchestrator named is over"
+
+
+def test_a_new_release_that_starts_slowly_gets_ten_minutes() -> None:
+    swarm = ActingSwarm()
+    swarm.live(30)
+    slow = Complaint(ComplaintKind.FAILS_PROBE, "Deployment payments", serves=True)
+    slow = replace(slow, is_new_release=True)
+    complain(swarm, slow, ago_ms=540_000)
+    swarm.live(30)
+    assert not swarm.incidents
+
+    complain(swarm, slow, ago_ms=600_000)
+    assert "fails its probe" in until_people_have_it(swarm, 60)
+
+
+def test_one_pod_of_several_that_does_not_work_is_left_to_the_orchestrator() -> None:
+    swarm = ActingSwarm()
+    swarm.live(30)
+    complain(swarm, replace(MISSING, serves=True))
+    swarm.live(90)
+
+    assert not swarm.incidents
+
+
+def test_where_the_clusters_controllers_do_not_work_nothing_is_restarted() -> None:
+    swarm = ActingSwarm()
+    swarm.live(60)
+    swarm.stream.kill(PAYMENTS)
+    complain(swarm, Complaint(ComplaintKind.NOT_CARRIED_OUT, "Controllers"), ago_ms=60_000)
+
+    words = until_people_have_it(swarm, 60)
+
+    assert "look at kube-controller-manager: kubectl describe lease" in words
+    assert "Controllers of the cluster do not work: nothing that is ordered" in words
+
+
+def test_what_is_gone_for_want_of_a_secret_is_not_restarted_in_vain() -> None:
+    swarm = ActingSwarm()
+    swarm.live(60)
+    swarm.stream.kill(PAYMENTS)
+    complain(swarm, MISSING)
+
+    assert "Secret payments-key" in until_people_have_it(swarm, 20)
+
+
+def test_what_ran_out_of_memory_is_restarted() -> None:
+    swarm = ActingSwarm()
+    swarm.live(60)
+    swarm.stream.kill(PAYMENTS)
+    complain(swarm, Complaint(ComplaintKind.OUT_OF_MEMORY, "Deployment payments"))
+
+    assert swarm.until_acted(20) == [PAYMENTS]
+
+
+def test_a_command_leads_to_the_namespace_and_a_new_release_is_taken_back() -> None:
+    tool = "kubectl --context prod --namespace shop"
+    undo = f"{tool} rollout undo deployment/orders"
+
+    def said(kind: ComplaintKind, thing: str, undo: str = "") -> str:
+        return remedy_in(Complaint(kind, thing).in_words, tool, undo).partition(": ")[2]
+
+    ends = said(ComplaintKind.ENDS, "Deployment orders")
+    assert ends == f"{tool} logs deployment/orders --previous"
+    assert said(ComplaintKind.ENDS, "Deployment orders", undo) == undo
+    assert said(ComplaintKind.NO_IMAGE, "Deployment orders", undo) == undo
+    missing = said(ComplaintKind.MISSING, "Secret key", undo)
+    assert missing == f"{tool} describe secret; or take its new release back: {undo}"
+    controllers = said(ComplaintKind.NOT_CARRIED_OUT, "Controllers")
+    assert controllers.startswith("kubectl --context prod describe lease")

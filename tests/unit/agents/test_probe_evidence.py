@@ -1,0 +1,525 @@
+"""On a fleet of one's own an agent has few answers, and each says more."""
+
+import pytest
+from msgspec.structs import replace
+
+from engine.agents import communication, detection, diagnosis, prediction, repair_planning
+from engine.agents.detection import sudden
+from engine.agents.escalation import is_for_people
+from engine.agents.probe_evidence import (
+    awaited,
+    has_seen_it_end,
+    in_question,
+    let_users_wait,
+    tried,
+)
+from engine.agents.repair_planning import plan
+from engine.analysis.diagnosis.facts import Fact, left_waiting
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.consensus.cluster.fleet_manifest import (
+    CallSpec,
+    FleetStatus,
+    Manifest,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.core.clock import SystemClock
+from engine.core.lifecycle import Life, State
+from engine.core.types import (
+    AgentId,
+    Anomaly,
+    AuthorId,
+    Evidence,
+    FaultKind,
+    Generation,
+    Hypothesis,
+    IncidentKey,
+    Plan,
+    ServiceName,
+    Signal,
+    SignalKind,
+    Verdict,
+)
+from engine.telemetry.adapters.synthetic_probe import Asked, PromiseKept
+from engine.telemetry.ingest import Ingest, Sinks
+from engine.telemetry.records import LogRecord, Span, SpanKind
+from engine.telemetry.samples import (
+    AlertSeen,
+    HealthAnswer,
+    HealthSeen,
+    LinkSeen,
+    LogSeen,
+    Missed,
+    StatusSeen,
+)
+from engine.telemetry.sliding_window import USERS, SlidingWindow, unanswered
+from engine.telemetry.source_register import SourceRegister
+from tests.court import MANIFEST
+
+FRONT, APP, STORE, MAILER = map(ServiceName, ("front", "app", "store", "mailer"))
+SITE = Manifest(
+    "site",
+    MANIFEST.objective,
+    (
+        ServiceSpec(APP, "http", "1"),
+        ServiceSpec(FRONT, "http", "1"),
+        ServiceSpec(STORE, "postgres", "1"),
+    ),
+    (CallSpec(FRONT, APP, "http"), CallSpec(APP, STORE, "postgres")),
+)
+BEGAN_MS = 1_800_000_000_000
+EVERY_MS = 30_000
+"""Between two turns of one agent while all is well."""
+LATENCY, ERRORS = SignalKind.LATENCY, SignalKind.ERRORS
+
+
+class Eyes:
+    """One agent's window; the orchestrator says every second that all run."""
+
+    def __init__(self, started_ms: int = BEGAN_MS - 3_600_000, site: Manifest = SITE) -> None:
+        self.window, self.now_ms = SlidingWindow(site, awaits_all=False), BEGAN_MS
+        self.started_ms = dict.fromkeys((FRONT, APP, STORE), started_ms)
+        self.asked = self.failed = self.late = self.busy_ms = 0
+        self.waiting = dict.fromkeys(self.started_ms, 0)
+        """Connections that wait for an answer of each service."""
+        self.halted: ServiceName | None = None
+        self.waits_for: dict[ServiceName, tuple[ServiceName, ...]] = {}
+
+    def wait(self, milliseconds: int) -> None:
+        for _ in range(milliseconds // 1_000):
+            self.now_ms += 1_000
+            runs = [
+                ServiceStatus(
+                    name,
+                    alive=True,
+                    generation=Generation(7, at_ms, "1"),
+                    unanswered=self.waiting[name],
+                    halted=name == self.halted,
+                    waits_for=self.waits_for.get(name, ()),
+                )
+                for name, at_ms in self.started_ms.items()
+            ]
+            self.window.add(StatusSeen(self.now_ms, FleetStatus(tuple(runs))))
+
+    def page(self, *answers: str) -> None:
+        """What users got, ``EVERY_MS`` apart."""
+        for answer in answers:
+            self.wait(EVERY_MS)
+            self.count(answer)
+
+    def count(self, answer: str) -> None:
+        self.asked, self.now_ms = self.asked + 1, self.now_ms + 1
+        self.failed += answer in ("bad", "none")
+        self.late += answer == "late"
+        self.busy_ms += {"late": 2_000, "none": 5_000}.get(answer, 80)
+        counted = (self.asked, self.failed, self.late, self.busy_ms)
+        self.window.add(LinkSeen(self.now_ms, USERS, FRONT, *counted))
+
+    def health(self, service: ServiceName, *answers: HealthAnswer) -> None:
+        for answer in answers:
+            self.now_ms += 1
+            self.window.add(HealthSeen(self.now_ms, service, answer))
+
+    def likelihood(self, service: ServiceName, kind: SignalKind) -> int:
+        found = sudden(self.window, SITE, self.now_ms)
+        return max(
+            (
+                it.likelihood_permille
+                for it in found
+                if (it.signal.service, it.signal.kind) == (service, kind)
+            ),
+            default=0,
+        )
+
+
+def test_one_bad_page_bears_others_out_and_a_second_one_opens_an_incident() -> None:
+    eyes = Eyes()
+    eyes.page("good", "good", "good", "bad")
+    assert 800 <= eyes.likelihood(FRONT, ERRORS) < 950
+
+    eyes.count("bad")
+    assert eyes.likelihood(FRONT, ERRORS) >= 950
+
+    eyes.count("good")
+    assert eyes.likelihood(FRONT, ERRORS) == 0
+
+
+@pytest.mark.parametrize(("usual", "is_news"), [("good", True), ("late", False)])
+def test_a_slow_page_is_trouble_only_where_it_is_usually_quicker(usual: str, is_news: bool) -> None:
+    eyes = Eyes()
+    eyes.page(*[usual] * 45)
+    assert eyes.likelihood(FRONT, LATENCY) == 0
+
+    eyes.page("late", "late", "late")
+
+    assert (eyes.likelihood(FRONT, LATENCY) >= 950) is is_news
+    assert diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses == ()
+
+
+def test_what_has_just_been_started_has_time_until_its_first_good_answer() -> None:
+    eyes = Eyes()
+    eyes.page("good", "good")
+    eyes.started_ms[STORE] = eyes.now_ms
+    eyes.wait(10_000)
+    eyes.count("bad")
+    eyes.count("bad")
+    assert eyes.likelihood(FRONT, ERRORS) == 0
+    assert awaited(eyes.window, eyes.now_ms) == {STORE}, (
+        "a site that warms up is asked no more than ever"
+    )
+
+    eyes.count("good")
+    eyes.wait(5_000)
+    eyes.count("bad")
+    eyes.count("bad")
+    assert eyes.likelihood(FRONT, ERRORS) >= 950
+    assert awaited(eyes.window, eyes.now_ms) == frozenset()
+
+
+def test_what_never_answers_again_is_noticed_when_its_start_has_had_its_time() -> None:
+    eyes = Eyes()
+    eyes.page("good", "good")
+    eyes.started_ms[STORE] = eyes.now_ms
+    eyes.wait(125_000)
+    eyes.count("bad")
+    eyes.count("bad")
+
+    assert eyes.likelihood(FRONT, ERRORS) >= 950
+
+
+def test_nobody_is_suspected_because_users_suffer() -> None:
+    eyes = Eyes()
+    eyes.health(STORE, HealthAnswer.WELL)
+    eyes.page("good", "good", "good", "bad", "bad")
+
+    assert diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses == ()
+
+
+@pytest.mark.parametrize("has_asked", [True, False])
+def test_whose_stack_traces_a_proxy_logs_is_suspected_alone(has_asked: bool) -> None:
+    eyes = Eyes()
+    hearing = Ingest({}, SITE, Sinks(eyes.window.add))
+    thrown = (
+        'FastCGI sent in stderr: "PHP message: PHP Fatal error:  Uncaught Error: no options in plugin.php:1',
+        "Stack trace:",
+        "#0 {main}",
+        'thrown in plugin.php on line 1" while reading response header from upstream',
+    )
+    eyes.page("good", "good", "good", "good", "good")
+    for second in range(12):
+        eyes.wait(1_000)
+        hearing.hear(
+            [LogRecord(eyes.now_ms / 1e3, FRONT, "error", it) for it in thrown], eyes.now_ms
+        )
+        if has_asked and second in (6, 8):
+            eyes.count("bad")
+
+    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+
+    assert {it.service for it in found} == {APP}
+    assert found[0].kind is FaultKind.ERRORS
+    assert found[0].probability_permille >= 700
+
+
+def test_what_stands_in_a_log_meanwhile_is_told_to_people_and_starts_nothing_anew() -> None:
+    eyes = Eyes()
+    eyes.page("good", "good", "good", "bad", "bad")
+    line = "FastCGI sent in stderr: <text>"
+    eyes.window.add(LogSeen(eyes.now_ms, FRONT, "error", line, 9))
+    (said,) = (Evidence(Signal(FRONT, SignalKind.LOGS), 3_000, line),)
+    suspected = Hypothesis(FRONT, FaultKind.ERRORS, 600, (said,))
+
+    def planned(hypothesis: Hypothesis) -> Plan | None:
+        return plan((hypothesis,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
+
+    assert planned(suspected) is None
+    assert is_for_people(suspected, eyes.window, SITE, eyes.now_ms, NEWEST)
+    silent = Evidence(Signal(FRONT, SignalKind.LIVENESS), 3_000)
+    assert planned(Hypothesis(FRONT, FaultKind.HANG, 600, (said, silent))) is not None
+
+
+def test_a_run_that_has_just_begun_is_not_ended_again() -> None:
+    eyes = Eyes()
+    eyes.wait(20_000)
+    eyes.started_ms[APP] = eyes.now_ms
+    eyes.wait(2_000)
+    refused = (Evidence(Signal(APP, SignalKind.LIVENESS), 4_500),)
+    crashed = Hypothesis(APP, FaultKind.CRASH, 800, refused)
+
+    def planned() -> Plan | None:
+        return plan((crashed,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
+
+    assert planned() is None
+    eyes.wait(10_000)
+    assert planned() is not None
+
+
+def test_whoever_is_seen_unwell_below_is_suspected() -> None:
+    eyes = Eyes()
+    eyes.health(STORE, HealthAnswer.WELL)
+    eyes.health(APP, HealthAnswer.WELL)
+    eyes.page("good", "good", "good", "bad", "bad")
+    eyes.health(APP, HealthAnswer.SILENT, HealthAnswer.SILENT)
+    eyes.health(STORE, HealthAnswer.SILENT, HealthAnswer.SILENT)
+
+    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+
+    assert found[0].service == STORE
+
+
+def seen(service: ServiceName, kind: SignalKind, caller: str = "") -> Anomaly:
+    return Anomaly(Signal(service, kind, caller), 1_000, 0, 2, 970)
+
+
+def claimed(*anomalies: Anomaly) -> Incident:
+    key = IncidentKey("site/customers#1")
+    status, witnesses = IncidentStatus.CLAIMED, {AgentId("detection-1"): anomalies}
+    return Incident(key, "customers", status, 1, anomalies=anomalies, witnesses=witnesses)
+
+
+def test_where_users_suffer_all_below_whom_they_ask_are_in_question() -> None:
+    def asked(incident: Incident) -> set[str]:
+        return {FRONT, APP, STORE} & in_question([incident], SITE)
+
+    assert asked(claimed(seen(STORE, SignalKind.LIVENESS))) == {STORE}
+    incident = claimed(seen(FRONT, ERRORS, USERS))
+    assert asked(incident) == {FRONT}
+    incident.status = IncidentStatus.OPEN
+    assert asked(incident) == {FRONT, APP, STORE}
+
+
+@pytest.mark.parametrize(
+    ("ill", "calls", "is_asked"),
+    [
+        (FRONT, SITE.call, True),
+        (STORE, SITE.call, True),
+        (MAILER, SITE.call, False),
+        (MAILER, (), True),
+        (MAILER, (CallSpec(APP, STORE, "postgres"),), True),
+        (None, (), False),
+    ],
+)
+def test_the_page_of_users_is_in_question_where_it_may_need_who_is_ill(
+    ill: ServiceName | None, calls: tuple[CallSpec, ...], *, is_asked: bool
+) -> None:
+    """Where nobody knows whom the one calls that answers them, it may need anybody."""
+    site = replace(SITE, service=(*SITE.service, ServiceSpec(MAILER, "http", "1")), call=calls)
+    incidents = [claimed(seen(ill, SignalKind.LIVENESS))] if ill else []
+    promise = PromiseKept(
+        Asked("http://127.0.0.1/"), (FRONT, 1_000), print, SystemClock(), 0, SourceRegister()
+    )
+    (page,) = promise.questions()
+
+    assert (page.promise in in_question(incidents, site)) is is_asked
+
+
+def test_only_who_has_asked_since_says_that_it_is_over() -> None:
+    eyes = Eyes()
+    eyes.page("good", "good")
+    opened_ms, about = eyes.now_ms, (seen(FRONT, ERRORS, USERS),)
+    eyes.wait(5_000)
+    assert not has_seen_it_end(eyes.window, about, opened_ms), "that page was good before"
+
+    eyes.count("good")
+    assert has_seen_it_end(eyes.window, about, opened_ms)
+
+
+def test_who_was_started_meanwhile_does_not_take_the_broken_for_usual() -> None:
+    fresh = Eyes()
+    fresh.wait(10_000)
+    about = (seen(APP, SignalKind.LIVENESS),)
+
+    assert has_seen_it_end(fresh.window, about, BEGAN_MS), "nobody asks it how it is"
+    assert not has_seen_it_end(fresh.window, (seen(FRONT, ERRORS, USERS),), BEGAN_MS)
+    fresh.window.add(Missed(fresh.now_ms, unanswered(APP)))
+    assert not has_seen_it_end(fresh.window, about, BEGAN_MS)
+
+
+def test_one_answer_of_its_own_is_enough_for_an_agent_to_name_who_hangs() -> None:
+    eyes = Eyes()
+    eyes.health(APP, HealthAnswer.WELL)
+    eyes.wait(30_000)
+    eyes.health(APP, HealthAnswer.SILENT)
+
+    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+
+    assert (found[0].service, found[0].kind) == (APP, FaultKind.HANG)
+
+
+@pytest.mark.parametrize(
+    ("waited_for", "answer", "named"),
+    [
+        ((FRONT, APP), "none", APP),
+        ((FRONT, APP, STORE), "none", STORE),
+        ((FRONT, APP, STORE), "bad", None),
+        ((), "none", None),
+    ],
+)
+def test_where_users_wait_the_last_who_keeps_others_waiting_is_named_and_left_to_people(
+    waited_for: tuple[ServiceName, ...], answer: str, named: ServiceName | None
+) -> None:
+    eyes = Eyes()
+    eyes.waiting[STORE] = 2  # A worker that waits for its next job always does.
+    eyes.page("good", "good", "good")
+    eyes.waiting |= dict.fromkeys(waited_for, 5)
+    eyes.page(answer, answer)
+
+    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+
+    assert (found[0].service if found else None) == named
+    if found:
+        assert is_for_people(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
+        assert remedy(eyes, found[0]) is None
+
+
+def test_a_call_that_nobody_knew_of_shows_when_it_waits() -> None:
+    site = replace(SITE, call=(CallSpec(FRONT, APP, "http"),))
+    eyes = Eyes(site=site)
+    eyes.page("good", "good", "good")
+    eyes.waiting |= {FRONT: 5, APP: 5, STORE: 5}
+    eyes.waits_for[APP] = (STORE, ServiceName("a-stranger"))
+    eyes.page("none", "none")
+
+    assert let_users_wait(eyes.window, eyes.now_ms) == {STORE}
+
+
+def remedy(eyes: Eyes, suspected: Hypothesis) -> Plan | None:
+    return plan((suspected,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
+
+
+def test_whom_a_signal_has_stopped_is_started_anew() -> None:
+    eyes = Eyes()
+    eyes.page("good", "good", "good")
+    eyes.waiting |= {FRONT: 5, APP: 5, STORE: 5}
+    eyes.halted = STORE
+    eyes.page("none", "none")
+
+    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+
+    assert (found[0].service, found[0].kind) == (STORE, FaultKind.HANG)
+    assert not is_for_people(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
+    restart = remedy(eyes, found[0])
+    assert restart is not None
+    said = [
+        judge(eyes.window, SITE, restart, eyes.now_ms).verdict
+        for judge in (
+            *(detection.assess, diagnosis.assess, repair_planning.assess),
+            *(prediction.assess, communication.assess),
+        )
+    ]
+    assert said == [Verdict.ACCEPT] * 5
+
+
+def test_a_log_that_was_silent_until_it_cried_out_says_who_is_to_blame() -> None:
+    eyes = Eyes()
+    eyes.page("good", "good", "good", "good", "good")
+    eyes.count("bad")
+    for _ in range(4):
+        eyes.wait(2_000)
+        eyes.window.add(LogSeen(eyes.now_ms, APP, "error", "Fatal error: Uncaught Error", 2))
+    eyes.count("bad")
+
+    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+
+    assert found[0].service == APP
+    assert is_for_people(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
+
+
+def test_people_are_told_of_a_job_that_failed_until_it_is_done() -> None:
+    (report,) = jobs = (ServiceSpec(ServiceName("report"), "http", "1", job=True),)
+    site = replace(SITE, service=(*SITE.service, *jobs))
+    eyes = Eyes(site=site)
+
+    def look(state: State, seconds: int) -> None:
+        for _ in range(seconds):
+            eyes.wait(1_000)
+            is_there, life = state is State.STARTING, Life(state, eyes.now_ms - 500)
+            told = ServiceStatus(report.name, is_there, None, exit="code 3", life=life)
+            eyes.window.add(StatusSeen(eyes.now_ms, FleetStatus((told,))))
+
+    look(State.ENDED, 20)
+    assert not sudden(eyes.window, site, eyes.now_ms)
+
+    look(State.DEAD, 5)
+    assert [it.signal.service for it in sudden(eyes.window, site, eyes.now_ms)] == [report.name]
+    found = diagnosis.rank(eyes.window, site, eyes.now_ms).hypotheses
+    assert (found[0].service, found[0].kind) == (report.name, FaultKind.FAILED)
+    assert is_for_people(found[0], eyes.window, site, eyes.now_ms, NEWEST)
+
+    failed_ms = eyes.now_ms
+    look(State.STARTING, 10)
+    about = (report.name,)
+    assert not detection.recovered(eyes.window, site, failed_ms, eyes.now_ms, about)
+    look(State.ENDED, 10)
+    assert detection.recovered(eyes.window, site, failed_ms, eyes.now_ms, about)
+
+
+@pytest.mark.parametrize("answer", [HealthAnswer.UNWELL, HealthAnswer.REFUSED, HealthAnswer.SILENT])
+def test_a_fleet_of_which_nobody_is_well_is_no_stall_of_ours(answer: HealthAnswer) -> None:
+    eyes = Eyes()
+    for given in (HealthAnswer.WELL, answer, answer):
+        eyes.wait(EVERY_MS)
+        for service in (FRONT, APP, STORE):
+            eyes.health(service, given)
+
+    assert eyes.likelihood(APP, SignalKind.LIVENESS) >= 950
+
+
+def test_how_users_are_served_is_told_though_somebodys_work_excuses_it() -> None:
+    eyes = Eyes()
+    eyes.page("good", "good")
+    (well,) = tried(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
+    eyes.started_ms[STORE] = eyes.now_ms
+    eyes.page("bad", "bad")
+    (ill,) = tried(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
+
+    assert (well.failing_ms, ill.at_ms) == (0, eyes.now_ms)
+    assert well.at_ms < ill.failing_ms <= eyes.now_ms - EVERY_MS
+
+
+def waited_for_by_front(halted: ServiceName | None) -> Eyes:
+    """Only the front tells of its requests, and of late each waits two seconds in vain."""
+    eyes = Eyes()
+    for second in range(72):
+        fails = second >= 60
+        eyes.halted = halted if fails else None
+        eyes.wait(1_000)
+        for request in range(4):
+            took_ms, name = 2_000.0 if fails else 5.0 + request, f"{second}-{request}"
+            at_s = eyes.now_ms / 1e3 - took_ms / 1e3
+            span = Span(at_s, FRONT, "GET /", name, name, "", took_ms, fails, kind=SpanKind.SERVER)
+            eyes.window.remember(span)
+        if second % 5 == 0:
+            eyes.count("bad" if fails else "good")
+    return eyes
+
+
+def suspected(eyes: Eyes, *among: ServiceName) -> ServiceName:
+    return diagnosis.rank(eyes.window, SITE, eyes.now_ms, among or None).hypotheses[0].service
+
+
+def test_who_waits_for_a_service_that_is_seen_to_stand_still_is_not_to_blame() -> None:
+    assert suspected(waited_for_by_front(None)) == FRONT
+    assert suspected(waited_for_by_front(STORE)) == STORE
+    eyes = waited_for_by_front(APP)
+    eyes.window.add(AlertSeen(eyes.now_ms, FRONT, "5xx", firing=True))
+    assert suspected(eyes) == APP
+    # What has an incident of its own excuses nobody: it may have been so for days.
+    assert suspected(eyes, FRONT, STORE) == FRONT
+
+
+def test_one_missed_answer_of_a_service_excuses_none_of_its_callers() -> None:
+    eyes = waited_for_by_front(None)
+    eyes.health(APP, HealthAnswer.WELL, HealthAnswer.SILENT)
+    assert suspected(eyes) == FRONT
+
+    eyes.health(APP, HealthAnswer.SILENT)
+    assert suspected(eyes) == APP
+
+
+@pytest.mark.parametrize(("gone_s", "excused"), [(10, {FRONT}), (86_400, set())])
+def test_only_a_service_that_has_just_gone_excuses_its_callers(gone_s: int, excused: set) -> None:
+    facts = {APP: Fact(APP, gone=3, gone_ms=BEGAN_MS - 1_000 * gone_s)}
+
+    assert left_waiting(facts, diagnosis.graph_of(SITE), BEGAN_MS) == excused

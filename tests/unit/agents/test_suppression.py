@@ -1,0 +1,392 @@
+"""Who works on a service is left in peace, and what breaks is noticed as quickly as ever."""
+
+import pytest
+from msgspec.structs import replace
+
+from engine.agents import detection, diagnosis, prediction, repair_planning
+from engine.agents.suppression import refuses, why_it_waits
+from engine.consensus.cluster.action_catalogue import plan as planned
+from engine.consensus.cluster.fleet_manifest import (
+    CallSpec,
+    FleetStatus,
+    Manifest,
+    Objective,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.core.lifecycle import Life, Phase, State, Who, follow
+from engine.core.types import (
+    Evidence,
+    FaultKind,
+    Generation,
+    Hypothesis,
+    RestartService,
+    ServiceName,
+    Signal,
+    SignalKind,
+    Verdict,
+)
+from engine.remediation.orchestrators.observed_state import Look
+from engine.telemetry.samples import HealthAnswer, HealthSeen, LinkSeen, StatusSeen
+from engine.telemetry.sliding_window import SlidingWindow
+
+WEB, STORE = ServiceName("web"), ServiceName("store")
+FLEET = Manifest(
+    "site",
+    Objective("customers", 990, 1_000, 5_000),
+    (ServiceSpec(WEB, "http", "1"), ServiceSpec(STORE, "postgres", "1")),
+    (CallSpec(WEB, STORE, "tcp"), CallSpec("customers", WEB)),
+)
+T = 1_000_000_000
+BEFORE = Life(State.STARTING, T - 3_600_000, up_ms=T - 3_600_000)
+SEEN = Evidence(Signal(STORE, SignalKind.LIVENESS), 3_000)
+CRASHED = Hypothesis(STORE, FaultKind.CRASH, 900, (SEEN,))
+
+
+class Site:
+    """A site whose pages need a store, second by second."""
+
+    def __init__(self, *, has_health: bool = True) -> None:
+        self.has_health = has_health
+        self.window = SlidingWindow(FLEET, awaits_all=False)
+        self.now_ms = T
+        self.failed = self.asked = 0
+        self.run = 1
+        self.pass_s(20)
+
+    def pass_s(
+        self,
+        seconds: int,
+        life: Life = BEFORE,
+        *,
+        alive: bool = True,
+        answer: HealthAnswer = HealthAnswer.WELL,
+    ) -> None:
+        """Let time pass; while the store does not answer, all pages fail."""
+        for _ in range(seconds):
+            self.now_ms += 1_000
+            run = Generation(self.run, life.since_ms, "")
+            statuses = (
+                ServiceStatus(WEB, True, Generation(9, T - 9_000_000, ""), life=BEFORE),
+                ServiceStatus(STORE, alive, run, life=life),
+            )
+            is_well = answer is HealthAnswer.WELL
+            self.asked += 10
+            self.failed += 0 if is_well else 10
+            self.window.add(StatusSeen(self.now_ms, FleetStatus(statuses)))
+            if self.has_health:
+                self.window.add(HealthSeen(self.now_ms, STORE, answer, 5))
+            self.window.add(
+                HealthSeen(
+                    self.now_ms, WEB, HealthAnswer.WELL if is_well else HealthAnswer.UNWELL, 5
+                )
+            )
+            self.window.add(
+                LinkSeen(self.now_ms, "customers", WEB, requests=self.asked, errors=self.failed)
+            )
+
+    @property
+    def alarm(self) -> str | None:
+        found = detection.anomalies(self.window, FLEET, self.now_ms)
+        return detection.alarmed(found, FLEET)
+
+
+def test_a_restart_by_somebody_opens_nothing_while_it_lasts_nor_after() -> None:
+    site = Site()
+    for life, alive, seconds in (
+        (Life(State.STOPPED, site.now_ms, Who.PERSON), False, 5),
+        (
+            Life(State.RESTARTED, site.now_ms + 5_000, Who.PERSON, up_ms=site.now_ms + 6_000),
+            True,
+            22,
+        ),
+    ):
+        for _ in range(seconds):
+            site.pass_s(1, life, alive=alive, answer=HealthAnswer.REFUSED)
+            assert site.alarm is None
+    for _ in range(20):
+        site.pass_s(1, life)
+        assert site.alarm is None
+
+
+def test_a_run_that_nobody_is_known_to_have_started_is_only_called_starting() -> None:
+    site = Site()
+    for by, words in ((Who.PERSON, "somebody has restarted it"), (Who.UNKNOWN, "it is still")):
+        life = Life(State.RESTARTED, site.now_ms, by)
+        site.pass_s(1, life, answer=HealthAnswer.REFUSED)
+        assert why_it_waits(site.window, STORE, site.now_ms).startswith(words)
+
+
+def test_a_start_that_never_ends_is_an_incident_after_its_time() -> None:
+    site = Site()
+    life = Life(State.RESTARTED, site.now_ms, Who.PERSON, up_ms=site.now_ms)
+    site.pass_s(24, life, answer=HealthAnswer.SILENT)
+    assert site.alarm is None
+
+    site.pass_s(6, life, answer=HealthAnswer.SILENT)
+    assert site.alarm == "customers"
+    assert why_it_waits(site.window, STORE, site.now_ms)
+
+    site.pass_s(97, life, answer=HealthAnswer.SILENT)
+
+    assert site.alarm is not None
+    assert not why_it_waits(site.window, STORE, site.now_ms)
+
+
+def test_a_new_release_that_fails_its_callers_is_noticed_once_it_serves() -> None:
+    site = Site()
+    life = Life(State.RESTARTED, site.now_ms, Who.DEPLOYMENT, up_ms=site.now_ms)
+    site.pass_s(3, life, answer=HealthAnswer.REFUSED)
+    site.pass_s(2, life)
+    for _ in range(8):
+        site.pass_s(1, life)
+        site.failed += 4
+    site.pass_s(1, life)
+
+    assert site.alarm == "customers"
+
+
+@pytest.mark.parametrize("again", [False, True])
+def test_a_crash_is_noticed_at_once_whoever_starts_it_again(again: bool) -> None:
+    site = Site()
+
+    site.pass_s(
+        2, Life(State.DEAD, site.now_ms, again=again), alive=False, answer=HealthAnswer.REFUSED
+    )
+
+    assert site.alarm is not None
+
+
+def test_a_crash_between_two_looks_leaves_the_same_trace_and_a_restart_none() -> None:
+    for life, gone in (
+        (Life(State.STARTING, T + 20_500, Who.ORCHESTRATOR, again=True), 2),
+        (Life(State.RESTARTED, T + 20_500, Who.PERSON), 0),
+    ):
+        site = Site()
+        site.run = 2
+        site.pass_s(1, life)
+        assert site.window.dead_for(STORE, site.now_ms, back_ms=5_000)[0] == gone
+
+
+def test_whoever_was_stopped_is_not_missed_and_those_who_need_him_suffer_in_the_end() -> None:
+    site = Site()
+    life = Life(State.STOPPED, site.now_ms, Who.PERSON)
+    site.pass_s(19, life, alive=False, answer=HealthAnswer.REFUSED)
+    assert site.alarm is None
+
+    site.pass_s(6, life, alive=False, answer=HealthAnswer.REFUSED)
+
+    assert site.alarm == "customers"
+    found = detection.anomalies(site.window, FLEET, site.now_ms)
+    assert not [it for it in found if it.signal.service == STORE]
+
+
+@pytest.mark.parametrize("has_health", [False, True])
+def test_nobody_is_restarted_for_failing_without_whom_somebody_has_stopped(
+    has_health: bool,
+) -> None:
+    site = Site(has_health=has_health)
+    life = Life(State.STOPPED, site.now_ms, Who.PERSON)
+    site.pass_s(140, life, alive=False, answer=HealthAnswer.REFUSED)
+    now_ms = site.now_ms
+
+    found = diagnosis.rank(site.window, FLEET, now_ms).hypotheses
+
+    assert found[0].service == STORE
+    assert not repair_planning.plan(found, site.window, FLEET, now_ms, now_ms + 30_000, frozenset())
+
+
+# --- plans ------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("life", "alive", "why"),
+    [
+        (Life(State.DEAD, T + 20_000, again=True), False, "starting it again by itself"),
+        (Life(State.DEAD, T + 20_000), False, ""),
+        (Life(State.STARTING, T + 20_000, Who.ORCHESTRATOR, again=True), True, "still starting"),
+        (Life(State.RESTARTED, T + 20_000, Who.PERSON), True, "somebody has restarted it"),
+        (Life(State.STOPPED, T + 20_000, Who.PERSON), False, "somebody has stopped it"),
+        (BEFORE, True, ""),
+    ],
+)
+def test_a_plan_is_made_only_where_nobody_else_is_at_it(life: Life, alive: bool, why: str) -> None:
+    site = Site()
+    site.pass_s(5, life, alive=alive, answer=HealthAnswer.REFUSED)
+    now_ms = site.now_ms
+
+    plan = repair_planning.plan(
+        (CRASHED,), site.window, FLEET, now_ms, now_ms + 30_000, frozenset()
+    )
+
+    assert why in why_it_waits(site.window, STORE, now_ms)
+    assert (plan is None) == bool(why)
+
+
+def test_nobody_agrees_to_restart_what_comes_back_by_itself() -> None:
+    site = Site()
+    run = Generation(1, T + 20_000, "")
+    action = RestartService(STORE, run)
+    plan = planned((action,), CRASHED, FLEET, site.now_ms + 30_000)
+    site.pass_s(
+        3, Life(State.DEAD, T + 20_000, again=True), alive=False, answer=HealthAnswer.REFUSED
+    )
+
+    assert refuses(site.window, plan, site.now_ms)
+    site.pass_s(3, Life(State.DEAD, T + 20_000), alive=False, answer=HealthAnswer.REFUSED)
+    assert not refuses(site.window, plan, site.now_ms)
+
+
+def test_a_job_that_has_done_its_work_is_not_run_again() -> None:
+    job = ServiceName("report")
+    fleet = replace(FLEET, service=(*FLEET.service, ServiceSpec(job, "http", "1", job=True)))
+    window = SlidingWindow(fleet, awaits_all=False)
+    now_ms = T
+    for _ in range(15):
+        now_ms += 1_000
+        status = ServiceStatus(
+            job, False, Generation(1, T, ""), "code 0", life=Life(State.ENDED, T + 1_000)
+        )
+        window.add(StatusSeen(now_ms, FleetStatus((status,))))
+
+    found = detection.anomalies(window, fleet, now_ms)
+    assert not [it for it in found if it.signal.kind is SignalKind.LIVENESS]
+    assert why_it_waits(window, job, now_ms) == "it has done its work"
+
+
+# --- a server that ends with 0 ----------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("has_health", [False, True])
+def test_a_server_that_ended_well_is_the_suspect_once_its_callers_fail(has_health: bool) -> None:
+    site = Site(has_health=has_health)
+    site.pass_s(8, Life(State.ENDED, site.now_ms), alive=False, answer=HealthAnswer.REFUSED)
+    now_ms = site.now_ms
+
+    found = diagnosis.rank(site.window, FLEET, now_ms).hypotheses
+    plan = repair_planning.plan(found, site.window, FLEET, now_ms, now_ms + 30_000, frozenset())
+
+    assert site.alarm is not None
+    assert (found[0].service, found[0].kind) == (STORE, FaultKind.CRASH)
+    assert plan is not None
+    assert [type(it) for it in plan.actions] == [RestartService]
+    assert plan.actions[0].service == STORE
+    for judge in (detection, repair_planning, diagnosis, prediction):
+        assert judge.assess(site.window, FLEET, plan, now_ms).verdict is Verdict.ACCEPT
+
+
+def test_a_server_that_ended_well_and_fails_nobody_is_no_incident() -> None:
+    site = Site(has_health=False)
+    site.pass_s(30, Life(State.ENDED, site.now_ms), alive=False)
+
+    assert site.alarm is None
+    assert not diagnosis.rank(site.window, FLEET, site.now_ms).hypotheses
+
+
+def test_who_has_not_asked_since_a_server_ended_does_not_keep_it_from_being_started() -> None:
+    site = Site(has_health=False)
+    site.pass_s(5, Life(State.ENDED, site.now_ms), alive=False)
+    now_ms = site.now_ms
+
+    plan = repair_planning.plan(
+        (CRASHED,), site.window, FLEET, now_ms, now_ms + 30_000, frozenset()
+    )
+
+    assert plan is not None
+    assert detection.assess(site.window, FLEET, plan, now_ms).verdict is Verdict.ACCEPT
+
+
+def test_whoever_only_starts_after_a_job_does_not_call_it() -> None:
+    calls = (CallSpec(WEB, STORE, "tcp", "guess"),)
+    assert not replace(FLEET, call=calls).is_server(STORE)
+    assert FLEET.is_server(STORE)
+
+
+def test_who_answered_before_his_run_was_told_of_is_not_starting() -> None:
+    window = SlidingWindow(FLEET, awaits_all=False)
+    life = Life(State.STARTING, T, up_ms=T + 1_000)
+    window.add(HealthSeen(T + 5_000, STORE, HealthAnswer.WELL, 5))
+
+    status = ServiceStatus(STORE, True, Generation(1, T, ""), life=life)
+    window.add(StatusSeen(T + 6_000, FleetStatus((status,))))
+
+    assert why_it_waits(window, STORE, T + 6_000) == ""
+
+
+# --- what ends well, again and again ----------------------------------------------------------------
+
+
+@pytest.mark.parametrize("up_s", [2, 6, 15])
+@pytest.mark.parametrize("is_seen_gone", [True, False])
+def test_a_service_that_keeps_ending_well_is_no_excuse_for_those_whom_it_fails(
+    up_s: int, is_seen_gone: bool
+) -> None:
+    site = Site(has_health=False)
+    course, began_ms = None, site.now_ms - 60_000
+    for second in range(40):
+        run, into_s = divmod(second, up_s + 1)
+        if second and not into_s:
+            began_ms = site.now_ms
+        alive = into_s < up_s or not is_seen_gone
+        seen = Look(
+            alive,
+            str(run),
+            started_ms=began_ms,
+            restarts=run,
+            last_exit="code 0" if run else "",
+            phase=Phase.NONE if alive else Phase.ENDED,
+        )
+        course, _ = follow(STORE, course, seen, site.now_ms)
+        site.pass_s(1, course.life, alive=alive, answer=HealthAnswer.REFUSED)
+        if site.alarm is not None:
+            return
+    pytest.fail("nobody noticed it")
+
+
+@pytest.mark.parametrize("state", [State.STARTING, State.RESTARTED])
+def test_a_job_that_is_always_starting_excuses_nobody_else(state: State) -> None:
+    job = ServiceName("report")
+    fleet = replace(FLEET, service=(*FLEET.service, ServiceSpec(job, "", "1", job=True)), call=())
+    window = SlidingWindow(fleet, awaits_all=False)
+    for second in range(120):
+        now_ms = T + 1_000 * second
+        into_s = second % 20
+        began_ms = now_ms - 1_000 * into_s
+        life = Life(state, began_ms) if into_s < 3 else Life(State.ENDED, began_ms + 3_000)
+        run = Generation(1, began_ms, "")
+        told = ServiceStatus(job, into_s < 3, run, life=life)
+        window.add(StatusSeen(now_ms, FleetStatus((told,))))
+        if second % 20 == 19:  # Whoever asks in turn has one answer between two runs of it.
+            answer = HealthAnswer.WELL if second < 40 else HealthAnswer.REFUSED
+            window.add(HealthSeen(now_ms, WEB, answer, 5))
+
+    found = detection.anomalies(window, fleet, now_ms)
+    assert detection.alarmed(found, fleet) == WEB
+
+
+@pytest.mark.parametrize("every_s", [40, 60, 150])
+@pytest.mark.parametrize("stops", [False, True])
+def test_who_is_restarted_again_and_again_in_vain_hides_nothing(every_s: int, stops: bool) -> None:
+    """A watchman of somebody's own restarts what hangs, for ever."""
+    site = Site()
+    for _ in range(4):
+        if stops:
+            stopped = Life(State.STOPPED, site.now_ms, Who.PERSON)
+            site.pass_s(2, stopped, alive=False, answer=HealthAnswer.REFUSED)
+        site.run += 1
+        life = Life(State.RESTARTED, site.now_ms, Who.PERSON, up_ms=site.now_ms)
+        site.pass_s(every_s, life, answer=HealthAnswer.SILENT)
+
+    assert site.alarm is not None
+    assert why_it_waits(site.window, STORE, site.now_ms) or every_s > 120
+
+
+def test_who_deploys_often_is_left_in_peace_each_time() -> None:
+    site = Site()
+    for _ in range(8):
+        site.run += 1
+        life = Life(State.RESTARTED, site.now_ms, Who.DEPLOYMENT, up_ms=site.now_ms)
+        for answer, seconds in ((HealthAnswer.REFUSED, 12), (HealthAnswer.WELL, 9)):
+            for _ in range(seconds):
+                site.pass_s(1, life, answer=answer)
+                assert site.alarm is None

@@ -1,0 +1,113 @@
+"""What lasts opens an incident where it hurts, and keeps it open until it is over."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import pytest
+
+from engine.agents.detection import alarmed, anomalies
+from engine.agents.diagnosis import rank
+from engine.agents.firsthand import firsthand, is_relayed_only
+from engine.agents.recovery import recovered
+from engine.core.types import ServiceName, SignalKind
+from engine.telemetry.active_anomalies import StandingSign
+from engine.telemetry.records import Point, Span
+from engine.telemetry.samples import Relayed
+from engine.telemetry.sliding_window import SlidingWindow
+from tests.lived_run import FLEET
+
+PAY = ServiceName("pay")
+NOW_MS = 1_800_000_000_000
+NOW_S = NOW_MS / 1_000
+SINCE_S = NOW_S - 120.0
+
+
+class Told(NamedTuple):
+    """A watch that was told what to say."""
+
+    signs: Sequence[StandingSign]
+
+    def take(self, record: object, times: int = 1) -> None: ...
+
+    def follow(self, services: object, calls: object) -> None: ...
+
+    def standing(self, now_s: float) -> Sequence[StandingSign]:
+        return self.signs
+
+
+def window(kind: SignalKind, metric: str = "") -> SlidingWindow:
+    """A fleet of which metrics and spans alone are heard, with one sign that is believed."""
+    found = SlidingWindow(
+        FLEET, awaits_all=False, watch=Told([StandingSign(PAY, kind, metric, 0.98, SINCE_S)])
+    )
+    found.remember(Point(NOW_S - 600.0, PAY, "cpu_pct", 20.0))
+    return found
+
+
+def opens(seen: SlidingWindow) -> bool:
+    return alarmed(anomalies(seen, FLEET, NOW_MS), FLEET) is not None
+
+
+@pytest.mark.parametrize(
+    ("metric", "usual", "now", "is_hurt"),
+    [
+        ("latency_ms", 20.0, 60.0, False),
+        ("latency_ms", 20.0, 400.0, True),
+        ("request.duration.seconds", 0.02, 0.06, False),
+        ("request.duration.seconds", 0.02, 0.4, True),
+        ("p95", 20.0, 50.0, False),
+        ("p95", 20.0, 90.0, True),
+    ],
+)
+def test_slowness_hurts_when_users_would_notice(
+    metric: str, usual: float, now: float, *, is_hurt: bool
+) -> None:
+    seen = window(SignalKind.LATENCY, metric)
+    for step in range(40):
+        at_s = NOW_S - 600.0 + 15.0 * step
+        seen.remember(Point(at_s, PAY, metric, now if at_s >= SINCE_S else usual))
+
+    assert opens(seen) is is_hurt
+
+
+@pytest.mark.parametrize(
+    ("kind", "is_hurt"),
+    [(SignalKind.ERRORS, True), (SignalKind.TRAFFIC, False), (SignalKind.LOGS, True)],
+)
+def test_failures_hurt_and_calls_that_are_not_made_do_not(
+    kind: SignalKind, *, is_hurt: bool
+) -> None:
+    assert opens(window(kind)) is is_hurt
+
+
+def test_an_incident_lasts_as_long_as_what_it_is_about() -> None:
+    seen = window(SignalKind.ERRORS)
+    opened_ms = NOW_MS - 60_000
+
+    assert not recovered(seen, FLEET, opened_ms, NOW_MS, {PAY})
+    seen.watch = Told([])
+    assert recovered(seen, FLEET, opened_ms, NOW_MS, {PAY})
+
+
+def test_what_may_be_the_relays_word_is_nobodys_own() -> None:
+    seen = window(SignalKind.ERRORS)
+    assert firsthand(seen, PAY, NOW_MS)
+
+    seen.add(Relayed(NOW_MS - 1_000, "", ""))
+
+    assert not firsthand(seen, PAY, NOW_MS)
+    assert is_relayed_only(seen, [PAY], NOW_MS)
+
+
+def test_a_metric_of_any_name_is_evidence_that_can_be_told() -> None:
+    seen = window(SignalKind.ERRORS)
+    for step in range(80):
+        at_s = NOW_S - 1_200.0 + 15.0 * step
+        is_bad = at_s >= SINCE_S
+        seen.remember(Point(at_s, PAY, "heapUsed", 900.0 if is_bad else 100.0 + step % 3))
+        seen.remember(Span(at_s, PAY, "serve", f"{step}", "1", "", 20.0 + step % 5, error=is_bad))
+
+    best, *_ = rank(seen, FLEET, NOW_MS).hypotheses
+
+    assert best.service == PAY
+    assert SignalKind.MEMORY in {evidence.signal.kind for evidence in best.evidence}

@@ -1,0 +1,56 @@
+"""Failures that come and go: what a system is used to is no sign, and what outlasts it is."""
+
+import random
+
+from engine.analysis.detection.bursts import LONGEST, MOST_OF_BIN, Bursts
+from engine.analysis.detection.cusum_table import FAILED, Row, Rows
+from engine.telemetry.bins import BIN_S
+
+FINE = 40
+"""Bins without a failure before and between bursts."""
+
+
+def nats_after(bursts: list[int], last: int, kinds: int = 3) -> float:
+    """Of the surest row, once bursts of so many bins were over and one more has lasted for ``last``.
+
+    Each burst is of another kind of request, by turns.
+    """
+    rows, place = Rows(), 0
+    for turn, length in enumerate([*bursts, last]):
+        for bad in [False] * FINE + [True] * length:
+            for kind in range(kinds):
+                row = Row("pay", FAILED, str(kind))
+                for _ in range(3):
+                    rows.add(place * BIN_S, row, wrong=bad and kind == turn % kinds)
+            place += 1
+    return max((each.nats for each in rows.broken(place * BIN_S)), default=0.0)
+
+
+def test_a_burst_as_long_as_those_before_is_no_sign() -> None:
+    assert nats_after([], 5) > 0.0
+    assert nats_after([4, 4, 4], 5) == 0.0
+
+
+def test_what_outlasts_the_bursts_before_is_a_sign() -> None:
+    assert nats_after([4, 4, 4], 4 + 5) > 0.0
+
+
+def test_an_incident_does_not_make_the_next_one_usual() -> None:
+    assert nats_after([40], 5) > 0.0
+
+
+def test_in_which_order_bursts_end_means_nothing() -> None:
+    lengths = [random.Random(3).randrange(1, 2 * LONGEST) for _ in range(50)]
+    one, other = Bursts(), Bursts()
+    for length in lengths:
+        one.end(length)
+    for length in reversed(lengths):
+        other.end(length)
+    known = [one.news(length) for length in range(2 * LONGEST)]
+    assert set(known) == {MOST_OF_BIN}, "nothing counts before it is learnt"
+    one.learn()
+    other.learn()
+
+    said = [one.news(length) for length in range(2 * LONGEST)]
+    assert said == [other.news(length) for length in range(2 * LONGEST)]
+    assert all(0.0 <= nats <= MOST_OF_BIN for nats in said)

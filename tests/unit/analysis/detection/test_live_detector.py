@@ -1,0 +1,138 @@
+"""The watch of a running fleet believes what lasts and hurts, and lets go soon after it is over."""
+
+import random
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from engine.analysis.detection.live_detector import LiveDetector
+from engine.analysis.detection.metric_groups import MOST_OF_GROUP, MetricGroups
+from engine.core.types import SignalKind
+from engine.telemetry.records import Kind, LogRecord, Point, Span
+
+STEP_S = 15.0
+NAMES = [f"s{number}" for number in range(6)]
+BELIEVED = 0.95
+
+
+def watched(
+    told: Callable[[random.Random, str, int], Iterator[Point]], steps: int, seed: int = 1
+) -> list[tuple[int, str, SignalKind]]:
+    """What is believed after each step: (step, service, kind)."""
+    watch, rng = LiveDetector(NAMES, ()), random.Random(seed)
+    found = []
+    for step in range(steps):
+        for name in NAMES:
+            for point in told(rng, name, step):
+                watch.take(point)
+        for second in range(1, 15):
+            signs = watch.standing(step * STEP_S + second)
+        found += [(step, it.service, it.kind) for it in signs if it.likelihood >= BELIEVED]
+    return found
+
+
+def ordinary(rng: random.Random, name: str, step: int, metric: str = "latency_p95_ms") -> Point:
+    return Point(step * STEP_S, name, metric, 80.0 * rng.lognormvariate(0.0, 0.2))
+
+
+def test_time_that_is_lost_for_minutes_is_believed_and_soon_over() -> None:
+    def told(rng: random.Random, name: str, step: int) -> Iterator[Point]:
+        point = ordinary(rng, name, step)
+        is_slow = name == "s2" and 60 <= step < 90
+        yield Point(point.t, name, point.metric, point.value * (10.0 if is_slow else 1.0))
+
+    found = watched(told, 110)
+
+    assert {(service, kind) for _, service, kind in found} == {("s2", SignalKind.LATENCY)}
+    steps = [step for step, _, _ in found]
+    assert 60 < steps[0] <= 66
+    assert steps[-1] <= 91
+
+
+def bursts(rng: random.Random, name: str, step: int) -> Iterator[Point]:
+    """A nightly job takes all of the processor, and somebody tries addresses that do not exist."""
+    busy = name == "s1" and step % 200 > 160
+    yield Point(step * STEP_S, name, "cpu_usage", (90.0 if busy else 8.0) + rng.random())
+    yield Point(step * STEP_S, name, "requests_per_second", 900.0 if busy else 30.0 + rng.random())
+    tried = 3.0 if name == "s3" and step % 150 > 142 else 0.0
+    yield Point(step * STEP_S, name, "errors", tried)
+    yield ordinary(rng, name, step)
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_what_a_healthy_fleet_does_now_and_then_is_not_believed(seed: int) -> None:
+    assert watched(bursts, 1_000, seed) == []
+
+
+def test_a_storm_of_failures_is_believed_whatever_counts_them() -> None:
+    counted = dict.fromkeys(NAMES, 0.0)
+
+    def told(rng: random.Random, name: str, step: int) -> Iterator[Point]:
+        counted[name] += 400.0 if name == "s4" and step >= 60 else rng.randrange(3)
+        yield Point(step * STEP_S, name, "payments.declined.errors", counted[name], Kind.COUNTER)
+
+    found = watched(told, 70)
+
+    assert {(service, kind) for _, service, kind in found} == {("s4", SignalKind.ERRORS)}
+
+
+def served(step: int, second: float, *, failed: bool) -> Span:
+    at_s = step * STEP_S + second
+    return Span(at_s, "s0", "GET /", f"{at_s}", "1", "", 20.0, error=failed)
+
+
+def test_requests_that_fail_are_no_news_once_nobody_asks() -> None:
+    watch = LiveDetector(NAMES, ())
+    standing = []
+    for step in range(70):
+        for second in range(14):
+            if step < 60:
+                watch.take(served(step, second, failed=step >= 40))
+        standing.append(
+            any(it.likelihood >= BELIEVED for it in watch.standing((step + 1) * STEP_S))
+        )
+
+    assert not any(standing[:45])
+    assert all(standing[50:60])
+    assert not any(standing[65:])
+
+
+def test_a_log_that_cries_out_is_told_of_as_such() -> None:
+    watch = LiveDetector(NAMES, ())
+    for step in range(60):
+        at_s = step * STEP_S
+        watch.take(LogRecord(at_s, "s5", "info", "served <number>"))
+        if step >= 40:
+            watch.take(LogRecord(at_s + 1.0, "s5", "error", "the ledger is out of balance"))
+
+    (sign, *_) = watch.standing(60 * STEP_S)
+
+    assert (sign.service, sign.kind) == ("s5", SignalKind.LOGS)
+    assert sign.likelihood >= BELIEVED
+    assert sign.since_s == pytest.approx(40 * STEP_S, abs=2 * STEP_S)
+
+
+def test_many_series_are_judged_in_groups_and_too_many_are_counted() -> None:
+    names = [f"s{number}" for number in range(8)]
+    groups = MetricGroups(names, (), STEP_S)
+    for step in range(2):
+        for place, name in enumerate(names):
+            for number in range(400 if place else MOST_OF_GROUP + 50):
+                groups.add(step * STEP_S, (name, f"latency_{number}"), 1.0)
+
+    judged = list(groups.judged())
+
+    assert len({it.group for it in judged}) > 2
+    assert groups.dropped == 50
+
+
+def test_trouble_stands_until_it_eases_though_it_becomes_a_habit() -> None:
+    def told(rng: random.Random, name: str, step: int) -> Iterator[Point]:
+        point = ordinary(rng, name, step)
+        is_slow = name == "s2" and 60 <= step < 130
+        yield Point(point.t, name, point.metric, point.value * (10.0 if is_slow else 1.0))
+
+    steps = [step for step, _, _ in watched(told, 150)]
+
+    assert set(range(70, 130)) <= set(steps)
+    assert steps[-1] <= 131

@@ -1,0 +1,138 @@
+"""The comparison of responders is fair: one shop, one pair of hands, and truth that nobody's judgement makes."""
+
+import random
+
+import pytest
+
+from engine.core.types import Adjust, Generation, Knob, RestartService, RollBack, ServiceName
+from lab.bench.external_plan_assessment import figures as council_figures
+from lab.bench.external_plan_assessment import judged
+from lab.bench.random_faults import MENDABLE, OTHERS
+from lab.bench.repairable_shop import Fault, Lives, MendedShop, Outcome
+from lab.bench.responder_comparison import (
+    ALONE,
+    FIVE,
+    PLATFORM,
+    RESPONDERS,
+    RUNBOOK,
+    Case,
+    Responder,
+    Sees,
+    drawn,
+    figures,
+    lived,
+)
+from lab.bench.simulated_shop import Harm
+
+BAD = Harm(error_share=0.8)
+PAYMENTS, CATALOG = ServiceName("payments"), ServiceName("catalog")
+
+
+def case(kind: str, seed: int = 3) -> Case:
+    draw = MENDABLE.get(kind) or OTHERS[kind]
+    fault = draw(random.Random(seed)) if draw is not None else None
+    return Case(seed, kind, fault, None, None, Sees.RUIN)
+
+
+def after(shop: MendedShop, seconds: int) -> float:
+    """The share of customers' requests that went wrong in the last ``seconds``."""
+    for _ in range(seconds):
+        shop.pass_second([])
+    span = shop.bad[-seconds:]
+    return sum(bad for _, bad in span) / sum(asked for asked, _ in span)
+
+
+@pytest.mark.parametrize("kind", MENDABLE)
+def test_every_fault_hurts_customers_until_it_is_mended(kind: str) -> None:
+    shop = MendedShop(seed=1)
+    calm = after(shop, 20)
+    fault = case(kind).fault
+    assert fault is not None
+    shop.broken_by(fault)
+
+    assert after(shop, 30) > calm + 0.03
+    assert shop.is_broken
+
+
+def test_only_what_takes_the_cause_away_is_right() -> None:
+    shop = MendedShop(seed=1)
+    run = shop.status[PAYMENTS].generation or Generation(0, 0, "")
+    shop.broken_by(Fault("a passing trouble", Lives.PASSING, PAYMENTS, BAD, lasts_s=5))
+    assert shop.judge(RestartService(PAYMENTS, run)) is Outcome.NEEDLESS
+
+    shop.broken_by(Fault("a bad release", Lives.RELEASE, PAYMENTS, BAD))
+    run = shop.status[PAYMENTS].generation or run
+    assert shop.perform(RestartService(PAYMENTS, run)) is Outcome.WRONG
+    assert after(shop, 10) > 0.1
+    assert shop.perform(RollBack(CATALOG, run, "0.9.0")) is Outcome.WRONG
+    assert shop.perform(RollBack(PAYMENTS, run, "1.0.0")) is Outcome.RIGHT
+    after(shop, 2)
+    assert after(shop, 10) < 0.05
+    assert shop.perform(RestartService(PAYMENTS, run)) is Outcome.NEEDLESS
+
+
+def test_who_turns_a_repair_back_has_the_fault_again() -> None:
+    shop = MendedShop(seed=1)
+    shop.broken_by(Fault("bad settings", Lives.SETTINGS, PAYMENTS, BAD))
+
+    assert shop.perform(Adjust(PAYMENTS, Knob.SETTINGS, "r2", "r1")) is Outcome.RIGHT
+    shop.perform(Adjust(PAYMENTS, Knob.SETTINGS, "r1", "r2"))
+
+    assert shop.is_broken
+
+
+@pytest.mark.parametrize("responder", [FIVE, ALONE[1], RUNBOOK, PLATFORM])
+def test_a_crash_is_mended_by_everybody(responder: Responder) -> None:
+    run = lived(case("a crash"), responder)
+
+    assert run.outcomes == (Outcome.RIGHT,)
+    assert run.served_s is not None
+
+
+def test_the_platform_knows_nothing_of_a_release_that_answers_its_probe() -> None:
+    assert lived(case("a bad release"), PLATFORM).served_s is None
+    assert lived(case("a bad release"), RUNBOOK).served_s is not None
+
+
+def test_one_agent_that_is_deceived_acts_on_it_and_five_do_not() -> None:
+    deceived = case("nothing")._replace(misseen=PAYMENTS)
+
+    assert lived(deceived, FIVE).outcomes == ()
+    assert Outcome.NEEDLESS in lived(deceived, ALONE[1]).outcomes
+
+
+@pytest.mark.parametrize("seed", [19, 20])
+def test_what_a_new_run_costs_while_it_starts_has_no_roll_back_undone(seed: int) -> None:
+    (slow,) = (it for it in drawn(seed) if it.kind == "a slow release")
+
+    assert lived(slow, FIVE).outcomes == (Outcome.RIGHT,)
+
+
+def test_the_same_seed_is_the_same_run() -> None:
+    (first, *_) = drawn(7)
+
+    assert drawn(7)[0] == first
+    assert lived(first, FIVE) == lived(first, FIVE)
+
+
+def test_the_table_has_a_row_for_everybody() -> None:
+    runs = {it.name: [lived(case("a crash"), it)] for it in (FIVE, PLATFORM)}
+
+    rows = figures(runs)
+
+    assert [it.name for it in rows] == [FIVE.name, PLATFORM.name]
+    assert {it.value for it in rows} == {100.0}
+    assert len({it.name for it in RESPONDERS}) == len(RESPONDERS)
+
+
+def test_plans_of_others_are_mostly_wrong_and_the_quorum_tells_which() -> None:
+    cases = [it for kind in drawn(2) for it in judged(kind)]
+
+    assert {it.source for it in cases} >= {"a runbook", "restart what alerts"}
+    wrong = [it for it in cases if it.wrong is not None]
+    right = [it for it in cases if it.wrong is None]
+    assert len(wrong) > len(right) > 5
+    assert all(it.is_carried for it in right)
+    assert sum(it.is_carried for it in wrong) < len(wrong) / 4
+    (quorum,) = (it for it in council_figures(cases) if "by the quorum" in it.name)
+    assert quorum.holds

@@ -1,0 +1,81 @@
+"""Who is parted from whom, and what the bus is told of it."""
+
+import asyncio
+import json
+import sys
+from asyncio.subprocess import PIPE
+
+from chaos.drill.agent_disruption import CUT_OFF_PRIMARY, SPLIT, groups_of, keep_from_memory, parted
+from engine.consensus.bus.server import configuration_of, rights_of
+from engine.consensus.bus.subjects import matches
+
+AGENTS = [f"agent-{place}" for place in range(5)]
+
+
+def heard(configuration: str, listener: str, subject: str) -> bool:
+    """Whether the bus passes ``subject`` on to ``listener``."""
+    users = {user["user"]: user for user in json.loads(configuration)["authorization"]["users"]}
+    allowed = users[listener]["permissions"]["subscribe"]
+    return any(matches(it, subject) for it in allowed["allow"]) and not any(
+        matches(it, subject) for it in allowed.get("deny", ())
+    )
+
+
+def test_the_primary_is_alone_or_in_a_part_that_may_not_decide() -> None:
+    assert groups_of(CUT_OFF_PRIMARY, AGENTS, "agent-3", 1)[0] == ["agent-3"]
+
+    for seed in range(10):
+        with_primary, others = groups_of(SPLIT, AGENTS, "agent-3", seed)
+        assert (len(with_primary), len(others)) == (2, 3)
+        assert sorted(with_primary + others) == AGENTS
+
+
+def test_agents_of_two_parts_do_not_hear_each_other_and_everybody_else_does() -> None:
+    rights = rights_of(AGENTS, ["operator"])
+    whole = configuration_of({}, rights, {user: {"user": user} for user in rights})
+    groups = (AGENTS[:2], AGENTS[2:])
+
+    apart = parted(whole, groups)
+
+    for speaker in AGENTS:
+        for listener in AGENTS:
+            same = any(speaker in group and listener in group for group in groups)
+            for subject in (f"pbft.{speaker}", f"pbft.{speaker}.{listener}", f"head.{speaker}"):
+                assert heard(whole, listener, subject)
+                assert heard(apart, listener, subject) is same
+        assert heard(apart, "engine", f"status.{speaker}")
+        assert heard(apart, speaker, "submit.probe")
+
+
+ASKS_FOR_MEMORY = """
+import sys
+for line in sys.stdin:
+    try:
+        print(len(bytes(50_000_000)), flush=True)
+    except MemoryError:
+        print("refused", flush=True)
+"""
+
+
+async def test_a_process_gets_no_more_memory_until_it_is_let_go() -> None:
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, "-c", ASKS_FOR_MEMORY, stdin=PIPE, stdout=PIPE
+    )
+    assert process.stdin is not None
+    assert process.stdout is not None
+
+    async def ask() -> bytes:
+        process.stdin.write(b"\n")
+        return await process.stdout.readline()
+
+    try:
+        assert await ask() == b"50000000\n"
+        async with asyncio.TaskGroup() as group:
+            kept = group.create_task(keep_from_memory(process.pid, 0.5))
+            await asyncio.sleep(0)
+            assert await ask() == b"refused\n"
+            assert not kept.done()
+        assert await ask() == b"50000000\n"
+    finally:
+        process.stdin.close()
+        await process.wait()

@@ -1,0 +1,46 @@
+"""Where memory can be bounded, and what a bound leaves behind, on a folder that looks like the kernel's."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from chaos.fleet.memory_limit import PREFIX, Controller, MemoryBound, controller
+
+
+def test_both_versions_of_control_groups_are_found_and_none_is_said_to_be_none(
+    tmp_path: Path,
+) -> None:
+    first, second = tmp_path / "memory", tmp_path / "unified"
+    for folder in (first, second):
+        folder.mkdir()
+    assert controller(first, second) is None
+
+    (second / "cgroup.subtree_control").write_text("cpu memory pids\n")
+    found = controller(first, second)
+    assert found == Controller(second, "memory.max", "memory.events")
+
+    (first / "memory.limit_in_bytes").touch()
+    found = controller(first, second)
+    assert found == Controller(first, "memory.limit_in_bytes", "memory.oom_control")
+
+
+def test_a_kill_is_counted_and_what_a_killed_fleet_left_is_taken_away(tmp_path: Path) -> None:
+    left = tmp_path / f"{PREFIX}999999999"
+    left.mkdir()
+    bound = MemoryBound(lambda: Controller(tmp_path, "memory.max", "memory.events"))
+    assert bound.killed == 0
+
+    bound.put_on(7, 48)
+    group = tmp_path / f"{PREFIX}{os.getpid()}"
+    assert not left.exists()
+    assert (group / "memory.max").read_text() == str(48 << 20)
+    assert (group / "cgroup.procs").read_text() == "7"
+
+    (group / "memory.events").write_text("low 0\noom 1\noom_kill 1\n")
+    assert bound.killed == 1
+
+
+def test_without_a_controller_it_says_so() -> None:
+    with pytest.raises(PermissionError, match="no control group"):
+        MemoryBound(lambda: None).put_on(7, 48)

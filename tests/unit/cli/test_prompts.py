@@ -1,0 +1,50 @@
+"""Questions to people: a default for Enter, short answers, and none where nobody can answer."""
+
+import sys
+
+import pytest
+
+from engine.cli.prompts import Questions
+
+
+class Terminal:
+    """Standard input and output of somebody who types ``lines``."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, *lines: str) -> None:
+        typed = iter(lines)
+        self.asked: list[str] = []
+
+        def read(question: str) -> str:
+            self.asked.append(question)
+            line = next(typed, None)
+            if line is None:
+                raise EOFError
+            return line
+
+        monkeypatch.setattr("builtins.input", read)
+        monkeypatch.setattr(sys.stdin, "isatty", lambda: True, raising=False)
+        monkeypatch.setattr(sys.stdout, "isatty", lambda: True, raising=False)
+
+
+MODES = ("observe", "ask", "auto")
+
+
+def test_answers_may_be_short_and_enter_takes_the_default(monkeypatch: pytest.MonkeyPatch) -> None:
+    terminal = Terminal(monkeypatch, "AS", "", "a", "perhaps", "auto")
+    questions = Questions(take_defaults=False)
+
+    assert questions.choice("What?", MODES, "observe") == "ask"
+    assert questions.choice("What?", MODES, "observe") == "observe"
+    assert questions.choice("What?", MODES, "observe") == "auto"
+    assert terminal.asked == ["What? [OBSERVE/ask/auto] "] * 5
+    assert questions.agreed("Sure?", default=False) is False
+
+
+def test_where_nobody_is_asked_the_default_is_said(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    terminal = Terminal(monkeypatch, "no")
+
+    assert Questions(take_defaults=True).agreed("Write it?", default=True)
+    assert terminal.asked == []
+    assert capsys.readouterr().out == "Write it? yes (taken; nobody was asked)\n"

@@ -1,0 +1,125 @@
+"""Calls in a cluster whose services know each other by the addresses of their Services."""
+
+from typing import Any
+
+import pytest
+
+from engine.remediation.orchestrators.discovered import Address, Way
+from engine.remediation.orchestrators.kubernetes.inventory import services
+from engine.remediation.orchestrators.kubernetes.settings import texts_in
+from tests.unit.remediation.orchestrators.test_finding_in_clusters import (
+    CONTEXT,
+    called,
+    config_map,
+    workload,
+)
+
+
+def service(name: str, namespace: str = "data", **spec: Any) -> Any:
+    """A Service that leads to the workload of the same name."""
+    balancers = [{"ip": it} for it in spec.pop("balancers", ())]
+    return {
+        "kind": "Service",
+        "metadata": {"name": f"{name}-svc", "namespace": namespace},
+        "spec": {"selector": {"app": name}, "ports": [{"port": 8080}], **spec},
+        "status": {"loadBalancer": {"ingress": balancers}},
+    }
+
+
+def labelled(name: str, namespace: str = "data") -> Any:
+    found = workload(name, namespace=namespace)
+    found["spec"]["template"]["metadata"] = {"labels": {"app": name}}
+    return found
+
+
+def told(**container: Any) -> Any:
+    return workload("orders", containers=[container])
+
+
+def variable(value: str) -> dict[str, Any]:
+    return {"env": [{"name": "STOCK", "value": value}]}
+
+
+STOCK = service(
+    "stock",
+    type="LoadBalancer",
+    clusterIP="10.0.0.12",
+    clusterIPs=["10.0.0.12", "fd00::c"],
+    ports=[{"port": 8080, "nodePort": 30080}],
+    balancers=["203.0.113.7"],
+    externalIPs=["198.51.100.4"],
+)
+
+
+@pytest.mark.parametrize(
+    "container",
+    [
+        variable("http://10.0.0.12:8080"),
+        variable("10.0.0.12"),
+        variable("http://[fd00::c]:8080/"),
+        variable("fd00::c"),
+        variable("http://203.0.113.7:8080/v1"),
+        variable("198.51.100.4:8080"),
+        variable("http://192.168.1.5:30080"),
+        variable("http://node-1:30080"),
+        {"args": ["--upstream", "http://10.0.0.12:8080"]},
+        {"args": ["--upstream=http://10.0.0.12:8080"]},
+        {"command": ["sh", "-c", "exec serve --upstream http://10.0.0.12:8080 --quiet"]},
+        {"envFrom": [{"configMapRef": {"name": "m"}}]},
+        {"env": [{"name": "S", "valueFrom": {"configMapKeyRef": {"name": "m", "key": "URL"}}}]},
+        {
+            "env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}],
+            "args": ["--upstream=http://$(NODE):30080"],
+        },
+    ],
+)
+def test_a_call_is_known_by_any_address_of_a_service(container: dict[str, Any]) -> None:
+    maps = [config_map("m", URL="http://10.0.0.12:8080/")]
+    items = told(**container), labelled("stock")
+
+    assert called(*items, maps=maps) == set()
+    assert called(*items, STOCK, maps=maps) == {("orders", "stock")}
+
+
+@pytest.mark.parametrize(
+    "value",
+    ["10.0.0.1", "http://10.0.0.120:8080", "127.0.0.1:30080", "0.0.0.0:30080", "80:30080", "30080"],
+)
+def test_an_address_of_nobody_here_is_no_call(value: str) -> None:
+    assert called(told(**variable(value)), labelled("stock"), STOCK) == set()
+
+
+def test_of_services_that_share_an_address_the_port_tells() -> None:
+    stock = service("stock", clusterIP="None", balancers=["203.0.113.7"])
+    prices = service("prices", ports=[{"port": 9000}], balancers=["203.0.113.7"])
+    both = labelled("stock"), labelled("prices"), stock, prices
+
+    assert called(told(**variable("http://203.0.113.7:9000")), *both) == {("orders", "prices")}
+
+
+def test_variables_are_put_into_others_and_do_not_grow_without_end() -> None:
+    def env(*values: str) -> dict[str, Any]:
+        return {"env": [{"name": f"V{at}", "value": it} for at, it in enumerate(values)]}
+
+    there = told(**env("data", "http://stock.$(V0).svc:8080"))
+    assert called(there, labelled("stock")) == {("orders", "stock")}
+    grown = {"containers": [env("x" * 200, *(f"$(V{it})" * 9 for it in range(4)))]}
+    assert sum(map(len, texts_in(grown, "shop", {}))) < 4_000
+
+
+def test_a_port_of_the_nodes_is_where_people_come_in() -> None:
+    web = service("stock", type="NodePort", ports=[{"port": 443, "nodePort": 30443}])
+    told = [{"type": "InternalIP", "address": "10.1.0.1"}, {"type": "Hostname", "address": "n"}]
+    node = {"kind": "Node", "metadata": {"name": "n"}, "status": {"addresses": told}}
+    within = "https://stock-svc.data.svc/"
+
+    def ways(*items: Any) -> list[Address]:
+        (found,) = services({"items": [labelled("stock"), *items]}, CONTEXT)
+        return [*found.addresses]
+
+    inside = Address(within, Way.WITHIN)
+    assert ways(web, node) == [Address("https://10.1.0.1:30443/", Way.NODE), inside]
+    assert ways(web) == [Address(within, Way.NODE), inside]
+    # A load balancer has such ports too, and an address of its own.
+    assert ways(STOCK, node)[0] == Address("http://203.0.113.7:8080/", Way.BALANCER)
+    assert Way.NODE not in [it.way for it in ways(STOCK, node)]

@@ -1,0 +1,211 @@
+"""The Helm chart, rendered by Helm with values as people set them, beside what ``connect`` applies by itself."""
+
+import json
+import os
+import shutil
+import subprocess
+import tomllib
+from pathlib import Path
+
+import pytest
+import yaml
+
+from engine.config.discovery.container_files import PROJECT, Cluster, claim_text, manifest_text
+from engine.config.loader import read_settings
+from engine.remediation.resources.bindings import Kubernetes
+from tests.helm import CHART, Refused, has_helm, objects, rendered
+
+pytestmark = pytest.mark.skipif(not has_helm(), reason="Helm's renderer is missing here: make venv")
+ROOT = CHART.parents[1]
+IMAGE = {"repository": "registry.test:5000/watcher", "tag": "1"}
+WORKLOADS = (
+    Kubernetes("prod", "shop", "orders"),
+    Kubernetes("prod", "shop", "pricing"),
+    Kubernetes("prod", "data", "db", kind="StatefulSet"),
+    Kubernetes("prod", "data", "agents", kind="DaemonSet"),
+    Kubernetes("prod", "data", "nightly", kind="CronJob"),
+)
+SERVICES = "\n".join(
+    f"""
+[[service]]
+name = "{it.deployment}"
+resource = {{ type = "kubernetes", context = "prod", namespace = "{it.namespace}", deployment = "{it.deployment}", kind = "{it.kind}" }}"""
+    for it in WORKLOADS
+)
+SETTINGS = f"""\
+name = "shop"
+
+[doors]                 # send traces here
+port = 4320
+{SERVICES}
+"""
+GIVEN = {"settings": SETTINGS, "image": IMAGE}
+
+
+def pod(**values):
+    made = rendered({**GIVEN, **values})
+    return made["Deployment", PROJECT, "shop"]["spec"]["template"]["spec"]
+
+
+def sorted_rules(found):
+    """In any order, which says nothing."""
+    rules = found.get("rules")
+    return {**found, "rules": sorted(rules, key=json.dumps)} if rules else found
+
+
+def test_it_has_what_connect_applies_with_the_rights_that_connect_prints() -> None:
+    cluster = Cluster("prod", "shop", (), "registry.test:5000/watcher:1", WORKLOADS)
+    applied = objects(f"{claim_text('shop')}---\n{manifest_text(cluster, SETTINGS, PROJECT)}")
+
+    made = rendered(GIVEN)
+
+    # Helm lets no two releases own one thing, so what belongs to no namespace is named after the release's.
+    own = f"{PROJECT}-of-shop"
+    role = made.pop(("ClusterRole", own, None))
+    made["ClusterRole", PROJECT, None] = {**role, "metadata": {"name": PROJECT}}
+    made["ClusterRoleBinding", own, None]["roleRef"]["name"] = PROJECT
+    claim = made["PersistentVolumeClaim", PROJECT, "shop"]["metadata"]
+    assert claim.pop("annotations") == {"helm.sh/resource-policy": "keep"}
+    for container in (
+        *made["Deployment", PROJECT, "shop"]["spec"]["template"]["spec"]["initContainers"],
+        *made["Deployment", PROJECT, "shop"]["spec"]["template"]["spec"]["containers"],
+    ):
+        assert container.pop("imagePullPolicy") == "IfNotPresent"
+    assert made.keys() == applied.keys()
+    for key, expected in applied.items():
+        assert sorted_rules(made[key]) == sorted_rules(expected), key
+
+
+def test_nothing_in_its_pod_may_more_than_restricted_pods_may() -> None:
+    spec = pod()
+
+    assert spec["securityContext"]["runAsNonRoot"]
+    assert spec["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
+    for container in (*spec["initContainers"], *spec["containers"]):
+        assert container["securityContext"] == {
+            "allowPrivilegeEscalation": False,
+            "readOnlyRootFilesystem": True,
+            "capabilities": {"drop": ["ALL"]},
+        }
+    watch, mend = spec["containers"]
+    assert "token" not in str(watch["volumeMounts"])
+    assert "token" in str(mend["volumeMounts"])
+
+
+def test_it_takes_the_values_that_people_set() -> None:
+    tolerations = [{"key": "dedicated", "operator": "Exists", "effect": "NoSchedule"}]
+    digest = f"sha256:{'ab' * 32}"
+    made = rendered(
+        {
+            **GIVEN,
+            "image": {**IMAGE, "tag": digest},
+            "persistence": {"size": "20Gi", "storageClass": "fast"},
+            "clusterRights": False,
+        },
+        name="watch",
+        namespace="ops",
+    )
+    claim = made["PersistentVolumeClaim", "watch", "ops"]["spec"]
+    assert claim["storageClassName"] == "fast"
+    assert claim["resources"] == {"requests": {"storage": "20Gi"}}
+    assert not [it for it in made if it[0].startswith("Cluster")]
+    assert {it[2] for it in made if it[0] == "Role"} == {"shop", "data"}
+    assert made["RoleBinding", "watch", "data"]["subjects"][0]["namespace"] == "ops"
+
+    spec = pod(
+        tolerations=tolerations,
+        nodeSelector={"disk": "ssd"},
+        resources={"engine": {"limits": {"memory": "3Gi"}}},
+        persistence={"existingClaim": "mine"},
+        envFrom=[{"secretRef": {"name": "pager"}}],
+    )
+    assert (spec["tolerations"], spec["nodeSelector"]) == (tolerations, {"disk": "ssd"})
+    assert spec["containers"][0]["resources"]["limits"] == {"memory": "3Gi"}
+    assert spec["containers"][0]["envFrom"] == [{"secretRef": {"name": "pager"}}]
+    assert "envFrom" not in spec["containers"][1]
+    assert spec["volumes"][1]["persistentVolumeClaim"] == {"claimName": "mine"}
+    kinds = {it[0] for it in rendered({**GIVEN, "persistence": {"existingClaim": "mine"}})}
+    assert "PersistentVolumeClaim" not in kinds
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [SETTINGS, SETTINGS.replace("[doors]                 # send traces here\nport = 4320", "")],
+)
+def test_with_a_certificate_other_pods_reach_the_doors(settings: str, tmp_path: Path) -> None:
+    made = rendered({**GIVEN, "settings": settings, "telemetry": {"tlsSecret": "door"}})
+
+    written = made["ConfigMap", PROJECT, "shop"]["data"][f"{PROJECT}.toml"]
+    file = tmp_path / "shop.toml"
+    file.write_text(written)
+    doors = read_settings(file)[0].doors
+    assert doors is not None
+    assert (doors.host, doors.certificate) == ("0.0.0.0", "/tls/tls.crt")
+    assert f"{PROJECT}.shop.svc" in doors.names
+    port = made["Service", PROJECT, "shop"]["spec"]["ports"][0]
+    assert (port["port"], port["targetPort"]) == (4318, doors.port)
+
+
+def test_a_door_of_ones_own_stays_as_it_is() -> None:
+    own = SETTINGS.replace("port = 4320", 'host = "10.0.0.1"\ncertificate = "/a"\nkey = "/b"')
+
+    made = rendered({**GIVEN, "settings": own, "telemetry": {"tlsSecret": "door"}})
+
+    written = made["ConfigMap", PROJECT, "shop"]["data"][f"{PROJECT}.toml"]
+    assert written == own.replace('"prod"', '""')
+
+
+@pytest.mark.parametrize(
+    ("values", "said"),
+    [
+        ({"settings": ""}, "--set-file settings=incident-commander.toml"),
+        ({"settings": "name = "}, "settings: this is no TOML: toml: line 1"),
+        ({"settings": SETTINGS.replace("prod", "test", 1)}, "in several clusters (prod, test)"),
+        ({"settings": f'policy = "a.toml"\n{SETTINGS}'}, 'policy = "a.toml" is another file'),
+        ({"image": {}}, "--set image.repository=REGISTRY/incident-commander"),
+        ({"image": {"repository": "registry.test/a:1"}}, "at '/image/repository'"),
+        ({"imgae": {}}, "additional properties 'imgae' not allowed"),
+        ({"persistence": {"size": "2 GB"}}, "at '/persistence/size': '2 GB' does not match"),
+        ({"tolerations": {"key": "a"}}, "at '/tolerations': got object, want array"),
+    ],
+)
+def test_wrong_values_are_refused_with_their_place(values: dict[str, object], said: str) -> None:
+    with pytest.raises(Refused) as refused:
+        rendered({**GIVEN, **values})
+
+    assert said in str(refused.value)
+
+
+def test_it_has_the_version_of_the_program() -> None:
+    program = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
+
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+
+    assert (chart["version"], chart["appVersion"]) == (program, program)
+
+
+def test_a_release_names_its_own_image(tmp_path: Path) -> None:
+    workflow = yaml.safe_load((ROOT / ".github" / "workflows" / "release.yml").read_text())
+    steps = "\n".join(it.get("run", "") for it in workflow["jobs"]["publish-chart"]["steps"])
+    [line] = [it for it in steps.splitlines() if it.startswith("sed -i")]
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    named = {"PATH": os.environ["PATH"], "GITHUB_REPOSITORY": "Some/Owner", "folder": str(chart)}
+
+    subprocess.run(["bash", "-c", line], env=named, check=True)
+
+    made = rendered({"settings": SETTINGS}, chart=chart)
+    containers = made["Deployment", PROJECT, "shop"]["spec"]["template"]["spec"]["containers"]
+    version = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
+    assert {it["image"] for it in containers} == {f"ghcr.io/some/owner:{version}"}
+
+
+def test_each_job_that_attests_to_a_registry_logs_in_with_docker() -> None:
+    workflow = yaml.safe_load((ROOT / ".github" / "workflows" / "release.yml").read_text())
+    attesting = [
+        job["steps"]
+        for job in workflow["jobs"].values()
+        if any(step.get("with", {}).get("push-to-registry") for step in job["steps"])
+    ]
+
+    assert len(attesting) == 2
+    assert all(any("docker login" in it.get("run", "") for it in steps) for steps in attesting)

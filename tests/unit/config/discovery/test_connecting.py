@@ -1,0 +1,315 @@
+"""From what was found to one file: calls, names, ports, and what is new the next time."""
+
+import asyncio
+import os
+import socket
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from engine.cli import connect
+from engine.config.discovery import scan as look_around
+from engine.config.discovery.calls import calls
+from engine.config.discovery.open_ports import with_open_ports
+from engine.config.discovery.prometheus_metrics import Metrics, metrics_of, that_count_calls
+from engine.config.discovery.scan import _told_apart
+from engine.config.discovery.settings_diff import new_calls, news
+from engine.config.discovery.settings_text import (
+    call_text,
+    free_ports,
+    services_text,
+    whole_text,
+    with_mode,
+)
+from engine.config.discovery.sockets import read
+from engine.config.discovery.table import calls_lines, table_lines
+from engine.config.loader import read_settings
+from engine.remediation.orchestrators.discovered import (
+    Evidence,
+    Found,
+    FoundCall,
+    Told,
+    kind_of,
+    one_line,
+)
+from engine.telemetry.service_names import ServiceNames
+
+ORDERS = Found(
+    name="OrderService",
+    place="supervisord",
+    resource={"type": "supervisord", "socket": "/run/s.sock", "program": "orders"},
+    health="http://127.0.0.1:5000/healthz",
+    log="/var/log/orders.json",
+    log_format="json",
+    aliases=("bookings-api",),
+)
+DB = Found(name="db\x1b[31m", place="compose a\n[resources]", resource={}, program="postgres")
+CALL = FoundCall("OrderService", "db", Evidence.SOCKETS)
+
+
+@pytest.mark.parametrize(
+    ("text", "host", "is_named"),
+    [
+        ("http://orders:8080/", "orders", True),
+        ("postgres://me:secret@orders/db", "orders", True),
+        ("orders.shop.svc.cluster.local:80", "orders", True),
+        ("a:1,orders:2", "orders", True),
+        ("--upstream=ORDERS:80", "orders", True),
+        ("http://old-orders:80", "orders", False),
+        ("http://orders-db:80", "orders", False),
+        ("reorders", "orders", False),
+        ("ORDERS_BIN=/usr/sbin/orders", "orders", False),
+        ("http://front/orders", "orders", False),
+        ("https://orders.stripe.com/v1", "orders", False),
+        ("https://orders.stripe.com/v1", "orders.stripe.com", True),
+        ("/srv/ordersystem", "orders", False),
+    ],
+)
+def test_a_host_is_named_where_an_address_has_one(text: str, host: str, is_named: bool) -> None:
+    assert Told([text]).names(host) is is_named
+
+
+def test_a_port_counts_only_as_a_whole() -> None:
+    assert Told(["http://localhost:5000/"]).names("localhost", 5000)
+    assert not Told(["http://localhost:50001/"]).names("localhost", 5000)
+
+
+def test_a_port_that_stands_alone_in_a_variable_is_one_of_this_machine() -> None:
+    assert Told(["STOCK_PORT=5000"]).names("localhost", 5000)
+    assert not Told(["STOCKS=5000"]).names("localhost", 5000)
+
+
+def test_an_environment_that_all_share_says_nothing_of_calls() -> None:
+    shared = "RATES_URL=http://127.0.0.1:5000/"
+    rates = Found(name="rates", place="p", resource={}, ports=(5000,), told=Told([shared]))
+    sorter = Found(name="sorter", place="p", resource={}, told=Told([shared]))
+    counter = Found(name="counter", place="p", resource={}, told=Told([shared, "PORT=5000"]))
+
+    found = calls([rates, sorter, counter], {})
+
+    assert [(it.caller, it.callee) for it in found] == [("counter", "rates")]
+
+
+def _told(*texts: str) -> Told:
+    return Told(texts, of_process=True)
+
+
+def test_what_all_programs_of_a_supervisor_inherit_says_nothing_of_one() -> None:
+    # nginx writes its title over its environment: whether it has inherited the same cannot be read.
+    shared, own = "SITE_PORT=8080", "PRICES=http://127.0.0.1:5000/"
+    front = Found(name="nginx", place="supervisord", resource={}, ports=(8080,))
+    prices = Found(
+        name="prices", place="supervisord", resource={}, ports=(5000,), told=_told(shared)
+    )
+    others = [
+        Found(name="postgres", place="supervisord", resource={}, told=_told(shared, "A=1")),
+        Found(name="api", place="supervisord", resource={}, told=_told(shared, own)),
+        Found(name="elsewhere", place="systemd", resource={}, told=_told("SITE=localhost:8080")),
+    ]
+
+    found = calls([front, prices, *others], {})
+
+    assert {(it.caller, it.callee) for it in found} == {("api", "prices"), ("elsewhere", "nginx")}
+
+
+def test_what_a_service_was_told_cannot_be_printed() -> None:
+    assert "secret" not in repr(Found(name="a", place="b", resource={}, told=Told(["secret"])))
+
+
+def test_a_guess_against_a_known_call_is_dropped() -> None:
+    front = Found(name="front", place="p", resource={}, after=("proxy",))
+    proxy = Found(name="proxy", place="p", resource={})
+
+    assert calls([front, proxy], {})[0].known_by is Evidence.GUESS
+    assert calls([front, proxy], {"proxy": frozenset({"front"})}) == (
+        FoundCall("proxy", "front", Evidence.SOCKETS),
+    )
+
+
+def test_services_with_one_name_are_told_apart_by_their_place() -> None:
+    twice = [Found(name=name, place=place, resource={}) for name, place in
+             [("Orders", "docker"), ("orders", "systemd"), ("orders", "systemd"), ("db", "docker")]]  # fmt: skip
+
+    assert [it.name for it in _told_apart(twice)] == [
+        "Orders (docker)",
+        "db",
+        "orders (systemd)",
+        "orders 2",
+    ]
+
+
+def test_the_file_is_what_the_engine_reads_whatever_services_are_called(tmp_path: Path) -> None:
+    services = _told_apart([ORDERS, DB])
+    named = {it.place: it.name for it in services}
+    call = FoundCall("OrderService", named[one_line(DB.place)], Evidence.SOCKETS)
+    metrics = Metrics("http://127.0.0.1:9090", ("http_requests_total",), "job")
+    path = tmp_path / "a.toml"
+    path.write_text(whole_text("My Shop", "observe", 4400, services, [call], metrics))
+
+    settings, manifest, rules = read_settings(path)
+
+    assert manifest.name == "my-shop"
+    assert [(it.kind, it.stateful) for it in manifest.service] == [
+        ("postgres", True),
+        ("http", False),
+    ]
+    assert ServiceNames.of(manifest.service).match("Bookings.API") == "order-service"
+    assert len(manifest.call) == 1
+    assert rules.in_words() == "low observe, medium observe, high observe"
+    assert settings.log[0].format == "json"
+    assert settings.prometheus[0].query[0].service_label == "job"
+    assert settings.doors is not None
+    assert settings.doors.port == 4400
+
+
+def test_what_it_may_do_changes_and_nothing_else_of_the_file(tmp_path: Path) -> None:
+    path = tmp_path / "a.toml"
+    text = whole_text("shop", "observe", 4400, [ORDERS], [], Metrics(""))
+    path.write_text(with_mode(text, "auto") or "")
+
+    assert read_settings(path)[2].in_words() == "low auto, medium auto, high auto"
+    assert with_mode(path.read_text(), "observe") == text
+    assert with_mode('policy = "mine.toml"', "auto") is None
+
+
+def test_what_people_forbid_after_auto_stays_forbidden_when_auto_is_said_again() -> None:
+    auto = with_mode(whole_text("shop", "observe", 4400, [ORDERS], [], Metrics("")), "auto") or ""
+    careful = auto.replace('high = "auto"', 'high = "observe"  # never')
+
+    assert with_mode(careful, "auto") == careful
+    assert (with_mode(careful, "ask") or "").replace("  # never", "") == with_mode(auto, "ask")
+    loose = (with_mode(auto, "observe") or "").replace('low = "observe"', 'low = "auto"')
+    assert with_mode(loose, "observe") == with_mode(auto, "observe")
+
+
+def test_a_second_look_finds_what_is_new_and_what_is_gone(tmp_path: Path) -> None:
+    path = tmp_path / "a.toml"
+    database = msgspec.structs.replace(DB, name="db", place="docker")
+    text = whole_text("shop", "ask", 4318, [ORDERS, database], [CALL], Metrics(""))
+    # Its owner calls it otherwise now.
+    path.write_text(text.replace('"OrderService"', '"Sales"'))
+    settings, manifest, _ = read_settings(path)
+    cart = Found(name="cart", place="docker", resource={})
+
+    new, gone = news([ORDERS, cart], settings.resources, manifest)
+
+    assert ([it.name for it in new], gone) == (["cart"], ("db",))
+    path.write_text(f"{path.read_text()}\n{services_text(new, [])}")
+    assert len(read_settings(path)[1].service) == 3
+
+
+def test_a_call_that_was_seen_only_later_can_be_added(tmp_path: Path) -> None:
+    path = tmp_path / "shop.toml"
+    db = Found(name="db", place="docker", resource={})
+    path.write_text(whole_text("shop", "ask", 4318, [ORDERS, db], [], Metrics("")))
+    manifest = read_settings(path)[1]
+    guessed = FoundCall("db", "OrderService", Evidence.GUESS)
+    unknown = FoundCall("OrderService", "cart", Evidence.SOCKETS)
+
+    assert new_calls([CALL, guessed, unknown], manifest) == (CALL,)
+    path.write_text(f"{path.read_text()}\n{call_text(CALL)}")
+    assert not new_calls([CALL], read_settings(path)[1])
+
+
+def test_calls_that_settings_name_are_added_where_a_file_has_none_and_never_put_back(
+    tmp_path: Path,
+) -> None:
+    path = tmp_path / "shop.toml"
+    db, cart = [Found(name=it, place="docker", resource={}) for it in ("db", "cart")]
+    named = [FoundCall("OrderService", it, Evidence.ENVIRONMENT) for it in ("db", "cart")]
+    path.write_text(whole_text("shop", "ask", 4318, [ORDERS, db, cart], [], Metrics("")))
+
+    assert new_calls(named, read_settings(path)[1]) == tuple(named)
+    path.write_text(f"{path.read_text()}\n{call_text(named[0])}")
+    assert not new_calls(named, read_settings(path)[1])
+
+
+def test_where_no_calls_are_found_that_is_said_with_what_it_costs_and_what_helps() -> None:
+    cart = Found(name="cart", place="docker", resource={})
+
+    (said,) = calls_lines([], [ORDERS, cart])
+
+    assert "known late or never" in said
+    assert said.endswith('calls = ["NAME"]')
+    assert not [*calls_lines([], [ORDERS])]
+    assert [*calls_lines([CALL], [ORDERS, cart])] == [*calls_lines([CALL])]
+
+
+def test_the_command_offers_every_tool_that_can_be_asked() -> None:
+    # It has a list of its own, so that its help loads nothing.
+    assert connect.TOOLS == look_around.TOOLS
+
+
+def test_ports_are_taken_where_enough_are_free_on_end() -> None:
+    assert free_ports([], 6) == 4318
+    assert free_ports([4318, 4320, 4325], 6) == 4326
+
+
+def test_the_table_says_what_can_be_done_and_what_is_missing() -> None:
+    rows = list(table_lines([ORDERS, DB], Metrics("", services=frozenset({"db\x1b[31m"}))))
+
+    assert rows[1].split("  ")[-1] == "restarted"
+    assert "status, health page, log" in rows[1]
+    assert "watched only" in rows[2]
+    assert "metrics" in rows[2]
+
+
+@pytest.mark.parametrize(
+    ("program", "kind"),
+    [
+        ("postgres", ("postgres", True)),
+        ("postgresql@15-main", ("postgres", True)),
+        ("valkey", ("redis", True)),
+        ("rabbitmq", ("http", True)),
+        ("orders", ("http", False)),
+    ],
+)
+def test_databases_are_known_by_their_program(program: str, kind: tuple[str, bool]) -> None:
+    assert kind_of(program) == kind
+
+
+def test_of_prometheus_one_way_of_counting_calls_is_taken_by_the_label_that_names_services() -> (
+    None
+):
+    names = that_count_calls(["up", "http_requests_total", "http_server_requests_seconds_count",
+                     "http_server_requests_seconds_sum", "http_server_requests_seconds_bucket"])  # fmt: skip
+    series = [{"job": "apps", "app": "OrderService"}, {"job": "apps", "app": "cart"}]
+
+    metrics = metrics_of("http://p", names, series, ["order-service", "cart"])
+
+    assert names == ("http_server_requests_seconds_count", "http_server_requests_seconds_sum")
+    assert (metrics.label, metrics.services) == ("app", {"order-service", "cart"})
+    assert metrics_of("http://p", names, [{"job": "x"}], ["cart"]).names == ()
+
+
+def test_sockets_are_read_as_the_kernel_lists_them() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        with socket.create_connection(("127.0.0.1", port)) as client:
+            rows = list(read(Path("/proc/net/tcp").read_text()))
+            ours = client.getsockname()[1]
+
+    assert [(it.address, it.listens) for it in rows if it.port == port and it.listens] == [
+        ("127.0.0.1", True)
+    ]
+    # Somebody else may call another port from the same one.
+    assert ("127.0.0.1", port) in [(it.peer, it.peer_port) for it in rows if it.port == ours]
+    mapped = "  0: 0000000000000000FFFF00000100007F:1F90 " + "0" * 32 + ":0000 0A 0 0 0 0 0 77 1"
+    assert next(iter(read(f"head\n{mapped}"))).address == "127.0.0.1"
+
+
+async def test_a_database_is_asked_at_its_port_and_nobody_else_is() -> None:
+    server = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0)
+    port = server.sockets[0].getsockname()[1]
+    shared = {"place": "p", "resource": {}, "ports": (port,)}
+    async with server:
+        found = await with_open_ports(
+            (
+                Found(name="db", program="mariadbd", pid=os.getpid(), **shared),
+                Found(name="pool", program="php-fpm", pid=os.getpid(), **shared),
+                Found(name="elsewhere", program="mariadbd", **shared),
+            )
+        )
+
+    assert [it.health for it in found] == [f"tcp://127.0.0.1:{port}", "", ""]

@@ -1,0 +1,375 @@
+"""The address that people use, and whose answer a health page is: asked of small real servers."""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+
+import msgspec
+import pytest
+from aiohttp import ClientSession, web
+from aiohttp.test_utils import TestServer
+
+from engine.config.discovery import health_and_metrics as pages
+from engine.config.discovery.health_and_metrics import look_at_any_prometheus
+from engine.config.discovery.http_endpoints import (
+    pages_elsewhere,
+    pages_of,
+    watchers_at,
+    with_own_health,
+)
+from engine.config.discovery.monitoring_tools import MonitoringTool
+from engine.config.discovery.probe_target import people_use, seen_within, who_answers
+from engine.config.discovery.table import promise_lines
+from engine.remediation.orchestrators.discovered import (
+    ANY_MACHINE,
+    Address,
+    Evidence,
+    Found,
+    FoundCall,
+    Promised,
+    Way,
+)
+from engine.remediation.orchestrators.health_checks import USUAL
+
+Pages = dict[str, str | int]
+Serve = Callable[..., Awaitable[Found]]
+
+
+@pytest.fixture
+async def serve() -> AsyncIterator[Serve]:
+    """Start a service with pages by path; ``HOST/path`` is for who comes for that host."""
+    running: list[TestServer] = []
+
+    async def started(
+        name: str, pages: Pages, signed: str = "a", behind: str = "", **more: object
+    ) -> Found:
+        async def answer(request: web.Request) -> web.Response:
+            found = pages.get(
+                f"{request.host.partition(':')[0]}{request.path}", pages.get(request.path, 404)
+            )
+            headers = {"Server": signed}
+            if behind and found == 404:
+                async with (
+                    ClientSession() as session,
+                    session.get(f"{behind}{request.path}") as passed,
+                ):
+                    return web.Response(
+                        body=await passed.read(), status=passed.status, headers=headers
+                    )
+            if isinstance(found, int):
+                return web.Response(status=found, headers=headers)
+            if found.startswith("to "):
+                return web.Response(status=302, headers=headers | {"Location": found[3:]})
+            kind = "application/json" if found.startswith("{") else "text/html"
+            return web.Response(text=found, headers=headers, content_type=kind)
+
+        application = web.Application()
+        application.router.add_get("/{path:.*}", answer)
+        server = TestServer(application)
+        await server.start_server()
+        running.append(server)
+        return Found(name=name, place="p", resource={}, ports=(server.port or 0,), **more)  # type: ignore[arg-type]
+
+    yield started
+    for server in running:
+        await server.close()
+
+
+def _call(caller: Found, callee: Found) -> FoundCall:
+    return FoundCall(caller.name, callee.name, Evidence.SOCKETS)
+
+
+async def _used(services: list[Found], *calls: FoundCall) -> Promised | None:
+    pages = await pages_of(services)
+    return people_use(services, calls, pages, await watchers_at(it.url for it in pages.values()))
+
+
+def _at(service: Found, path: str = "/", host: str = "127.0.0.1") -> str:
+    return f"http://{host}:{service.ports[0]}{path}"
+
+
+async def test_people_use_the_page_of_whom_nobody_else_asks(serve: Serve) -> None:
+    api = await serve("api", {"/": "hello"})
+    front = await serve("front", {"/": "to /shop", "/shop": "welcome"})
+    job = Found(name="job", place="p", resource={})
+    database = Found(name="db", place="p", resource={}, program="mariadbd", ports=front.ports)
+
+    found = await _used([api, database, front, job], _call(front, api), _call(job, front))
+
+    assert found == Promised(_at(front), "front")
+
+
+async def test_who_only_watches_is_nobody_whom_people_use(serve: Serve) -> None:
+    build = '{"status":"success","data":{"version":"3.1"}}'
+    metrics = await serve("a-prometheus", {"/": "to /query", "/api/v1/status/buildinfo": build})
+    exporter = await serve("exporter", {"/": '<a href="/metrics">Metrics</a>'})
+    site = await serve("site", {"/": "hello"})
+
+    calls = [_call(metrics, exporter), _call(metrics, site), _call(exporter, site)]
+
+    assert await _used([metrics, exporter, site], *calls) == Promised(_at(site), "site")
+
+
+async def test_a_service_that_is_asked_by_a_front_without_a_page_is_not_what_people_use(
+    serve: Serve,
+) -> None:
+    api, front = await serve("api", {"/": "hello"}), await serve("front", {})
+
+    assert await _used([api, front], _call(front, api)) is None
+
+
+async def test_a_site_that_answers_by_its_name_alone_is_asked_by_it(serve: Serve) -> None:
+    pages: Pages = {"/": "Welcome to a new server", "localhost/": "hello"}
+    site = await serve("site", pages, sites=("shop.invalid", "localhost"))
+
+    assert await _used([site]) == Promised(_at(site, host="localhost"), "site")
+
+
+async def test_a_site_whose_name_leads_nowhere_from_here_is_asked_at_its_address_by_its_name(
+    serve: Serve,
+) -> None:
+    pages: Pages = {"/": "Welcome to a new server", "shop.invalid/": "hello"}
+    site = await serve("site", pages, sites=("shop.invalid",))
+
+    assert await _used([site]) == Promised(_at(site), "site", "shop.invalid")
+
+
+async def test_what_programs_read_is_no_page_while_there_is_one_for_people(serve: Serve) -> None:
+    api, site = await serve("api", {"/": '{"hello": 1}'}), await serve("site", {"/": "hello"})
+
+    assert await _used([api, site]) == Promised(_at(site), "site")
+    assert await _used([api]) == Promised(_at(api), "api", is_page=False)
+
+
+async def test_who_refuses_strangers_is_asked_by_the_name_of_the_site_in_front(
+    serve: Serve,
+) -> None:
+    pages: Pages = dict.fromkeys(USUAL, 400) | {"shop.invalid/health": "ok"}
+    app = await serve("app", pages)
+    front = await serve("front", {}, sites=("shop.invalid",))
+
+    found = await with_own_health((app, front), [_call(front, app)])
+
+    assert [(it.health, it.host) for it in found] == [
+        (_at(app, "/health"), "shop.invalid"),
+        ("", ""),
+    ]
+
+
+async def test_a_page_with_another_token_each_time_is_the_same_page(serve: Serve) -> None:
+    pages_by_host: Pages = {"/": "<title>Shop</title> a1", "localhost/": "<title>Shop</title> b2"}
+    site = await serve("site", pages_by_host, sites=("localhost",))
+
+    assert await _used([site]) == Promised(_at(site), "site")
+
+
+async def test_who_is_sent_on_to_another_port_uses_that_one(serve: Serve) -> None:
+    site = await serve("site", {"/": "hello"})
+    old = await serve("old", {"/": f"to {_at(site)}login?session=secret"})
+    away = await serve("away", {"/": "to http://192.0.2.1/login"})
+
+    assert await _used([old]) == Promised(_at(site), "old")
+    used = await _used([away])
+    assert used is not None
+    assert used.url == _at(away)
+    assert "would not reach the application" in used.warning
+
+
+async def test_a_page_that_a_proxy_passes_on_is_not_its_own_health(serve: Serve) -> None:
+    api = await serve("api", {"/healthz": '{"up": 12.5}', "/health": "ok"}, signed="python")
+    own = await serve("own", {"/health": "front is well"}, "nginx", _at(api, ""))
+    none = await serve("none", {}, "nginx", _at(api, ""))
+    peer = await serve("peer", {"/healthz": '{"up": 7}'}, signed="python")
+    services = tuple(
+        Found(name=it.name, place="p", resource={}, ports=it.ports, health=_at(it, "/healthz"))
+        for it in (api, own, none, peer)
+    )
+
+    found = await with_own_health(services, [_call(it, api) for it in (own, none, peer)])
+
+    assert [it.health for it in found] == [
+        _at(api, "/healthz"),
+        _at(own, "/health"),
+        "",
+        _at(peer, "/healthz"),
+    ]
+
+
+async def test_what_watches_is_known_by_its_answers_on_any_port(serve: Serve) -> None:
+    build = '{"status":"success","data":{"version":"3.1"}}'
+    metrics = await serve("m", {"/api/v1/status/buildinfo": build})
+    alerts = await serve("a", {"/api/v2/status": '{"versionInfo":{"version":"0.28"}}'})
+    # One page for every path, as many sites have it.
+    site = await serve("s", {"/": "hello", "/api/v2/status": '{"data":"hello"}'})
+
+    assert await watchers_at([_at(it) for it in (metrics, alerts, site)]) == {
+        _at(metrics): MonitoringTool.PROMETHEUS,
+        _at(alerts): MonitoringTool.ALERTMANAGER,
+    }
+
+
+async def test_of_all_prometheus_servers_that_one_is_asked_which_knows_the_services(
+    serve: Serve,
+) -> None:
+    names = '{"data":["http_requests_total"]}'
+    pages = {
+        "/api/v1/label/__name__/values": names,
+        "/api/v1/series": '{"data":[{"job":"bookings-api"}]}',
+    }
+    known, other = await serve("m", pages), await serve("o", {"/api/v1/series": '{"data":[]}'})
+    api = Found(name="api", place="p", resource={}, aliases=("bookings-api",))
+
+    looked, metrics = await look_at_any_prometheus([_at(other), _at(known)], [api])
+
+    assert looked.answered
+    assert (metrics.label, metrics.services) == ("job", {"api"})
+
+
+async def test_who_does_not_answer_in_time_is_not_asked_for_more(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    asked: list[str] = []
+
+    async def never(request: web.Request) -> web.Response:
+        asked.append(request.path)
+        await asyncio.Event().wait()
+        return web.Response()
+
+    application = web.Application()
+    application.router.add_get("/{path:.*}", never)
+    monkeypatch.setattr(pages, "WITHIN_S", 0.2)
+    async with TestServer(application) as server:
+        slow = Found(name="slow", place="p", resource={}, ports=(server.port or 0,))
+
+        assert await pages.with_health((slow,)) == (slow,)
+
+    assert asked == ["/healthz"]
+
+
+# --- a cluster --------------------------------------------------------------------------------------
+
+
+def _behind(service: Found, *addresses: Address, program: str = "") -> Found:
+    """The same as a cluster tells of it: nobody reaches it but by ``addresses``."""
+    return msgspec.structs.replace(service, ports=(), addresses=addresses, program=program)
+
+
+async def _used_there(services: list[Found], *calls: FoundCall) -> Promised | None:
+    return people_use(services, calls, await pages_elsewhere(services), ())
+
+
+def _inside(name: str) -> Address:
+    return Address(f"http://{name}.shop.svc/", Way.WITHIN)
+
+
+async def test_of_a_cluster_people_use_what_has_an_ingress(serve: Serve) -> None:
+    page = await serve("web", {"/": "hello"})
+    web = _behind(page, Address(_at(page), Way.INGRESS), _inside("web"))
+    worker = _behind(await serve("worker", {}), _inside("worker"))
+    watcher = _behind(await serve("prometheus", {}), _inside("p"), program="prometheus")
+
+    found = await _used_there([watcher, worker, web], _call(worker, web), _call(watcher, worker))
+
+    assert found == Promised(_at(page), "web", within="http://web.shop.svc/")
+    assert [it.partition(" answers")[0] for it in promise_lines(found)] == [
+        f"people use {_at(page)}, which web"
+    ]
+
+
+async def test_an_api_behind_an_ingress_is_asked_for_the_page_of_its_probe(serve: Serve) -> None:
+    page = await serve("api", {"/healthz": "ok"})
+    pages = [Address(_at(page, it), Way.INGRESS) for it in ("/", "/healthz")]
+
+    found = await _used_there([_behind(page, *pages, _inside("api"))])
+
+    assert found is not None
+    assert (found.url, found.is_page) == (_at(page, "/healthz"), False)
+
+
+async def test_what_only_its_cluster_reaches_is_said_and_watched_from_there(serve: Serve) -> None:
+    web, api = [_behind(await serve(it, {}), _inside(it)) for it in ("web", "api")]
+
+    found = await _used_there([api, web], _call(web, api))
+
+    assert found is not None
+    assert (found.service, found.is_reached) == ("web", False)
+    (said,) = promise_lines(found)
+    assert said.startswith("web answers people only within its cluster, at http://web.shop.svc/: ")
+    assert seen_within(found) == Promised(
+        "http://web.shop.svc/", "web", within="http://web.shop.svc/"
+    )
+
+
+async def test_people_use_who_has_a_port_of_the_nodes_rather_than_whom_nobody_calls(
+    serve: Serve,
+) -> None:
+    page = await serve("web", {"/": "hello"})
+    api, zoo = [
+        Found(name=it, place="p", resource={}, addresses=(_inside(it),)) for it in ("api", "zoo")
+    ]
+    by_node = _behind(page, Address(_at(page), Way.NODE), _inside("web"))
+    # Whose nodes nobody may read has only its name in the cluster, which is not asked from here.
+    unread = _behind(page, Address(_at(page), Way.NODE), Address(_at(page), Way.WITHIN))
+
+    for front, is_reached in ((by_node, True), (unread, False)):
+        found = await _used_there([api, front, zoo], _call(zoo, front))
+
+        assert found is not None
+        assert (found.service, found.is_reached) == ("web", is_reached)
+
+
+@pytest.mark.parametrize(
+    ("url", "host", "service"),
+    [
+        ("http://10.0.0.12/", "", "web"),
+        ("http://10.0.0.12:8080/shop", "", "web"),
+        ("http://web.shop.svc.cluster.local/", "", "web"),
+        ("http://192.168.1.5:30080/", "", "web"),
+        ("https://shop.example/", "", "web"),
+        ("https://shop.example/api/orders", "", "api"),
+        ("http://203.0.113.7/api", "shop.example", "api"),
+        ("http://localhost:8001/", "", "old"),
+        ("http://www.example/", "", "old"),
+        ("tcp://10.0.0.13:5432", "", ""),
+        ("https://elsewhere.example/", "", ""),
+    ],
+)
+def test_who_listens_at_an_address_is_who_answers_people(url: str, host: str, service: str) -> None:
+    def led(*paths: str) -> tuple[Address, ...]:
+        by_name = (Address(f"https://shop.example{it}", Way.INGRESS) for it in paths)
+        return (
+            *by_name,
+            *(Address(f"http://203.0.113.7{it}", Way.INGRESS, "shop.example") for it in paths),
+        )
+
+    web = Found(
+        name="web",
+        place="kubernetes shop",
+        resource={},
+        hosts=("web", "web.shop"),
+        addresses=led("/"),
+        leading=(("10.0.0.12", 0), (ANY_MACHINE, 30080)),
+    )
+    api = Found(name="api", place="kubernetes shop", resource={}, addresses=led("/api"))
+    old = Found(name="old", place="systemd", resource={}, ports=(8001,), sites=("www.example",))
+
+    assert who_answers(url, host, [old, api, web]) == service
+
+
+async def test_an_address_that_does_not_answer_here_is_named_and_not_watched(serve: Serve) -> None:
+    down = await serve("web", {"/": 503})
+    address = Address(_at(down), Way.BALANCER)
+
+    found = await _used_there([_behind(down, address, _inside("web"))])
+
+    assert found is not None
+    assert (found.url, found.is_reached) == (_at(down), False)
+    (said,) = promise_lines(found)
+    assert said.startswith(f"people use {_at(down)}, where web does not answer this machine: ")
+
+
+async def test_what_answers_only_this_machine_is_watched_by_another_name_from_the_cluster() -> None:
+    here = Promised("http://localhost:8080/", "web", within="http://web.shop.svc/")
+    public = Promised("http://shop.example/", "web", within="http://web.shop.svc/")
+
+    assert seen_within(here).url == "http://web.shop.svc/"
+    assert seen_within(public) == public

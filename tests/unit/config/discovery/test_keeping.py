@@ -1,0 +1,257 @@
+"""What is installed and which rights are asked for, as texts; and which folder a run goes on in."""
+
+import asyncio
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+
+from engine.cli.install_systemd import _places, unit_text
+from engine.cli.instance_config import Waiting, waiting
+from engine.cli.own_container import own_id, seat_of
+from engine.cli.unit_paths import unit_of
+from engine.config.discovery.container_files import Cluster, claim_text, compose_text, manifest_text
+from engine.config.discovery.permissions import rights_text
+from engine.config.loader import prepare
+from engine.consensus.cluster.action_catalogue import catalogue_digest
+from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.consensus.cluster.genesis import Genesis, Member, write
+from engine.consensus.cluster.policy import read_rules
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Signer, KeyFileError
+from engine.core.types import AuthorId
+from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.remediation.orchestrators.discovered import Found
+from engine.remediation.resources.bindings import Kubernetes
+from engine.stream.hub import Hub
+from engine.stream.wire import Command, Reply
+from tests.story import calm
+
+ROOT = Path(__file__).resolve().parents[4]
+
+
+def test_a_unit_runs_the_engine_and_ends_nothing_else() -> None:
+    text = unit_text(("/bin/python", "a b%.toml", "c$d"), "ops", {"PATH": "/bin"})
+
+    assert 'ExecStart=/bin/python "a b%%.toml" c$$d\n' in text
+    assert "User=ops\n" in text
+    assert "KillMode=process\n" in text
+    assert "WantedBy=multi-user.target\n" in text
+    assert "WantedBy=default.target\n" in unit_text(("/bin/true",), "", {})
+
+
+def test_a_unit_knows_where_tools_lead_and_no_password(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("DOCKER_HOST", "ssh://ops@far.example.com")
+    monkeypatch.setenv("KUBECONFIG", "https://me:" + "hunter2@k8s.example.com")
+
+    places = dict(_places())
+
+    assert places["DOCKER_HOST"] == "ssh://ops@far.example.com"
+    assert "KUBECONFIG" not in places
+
+
+def test_each_file_has_a_unit_of_its_own() -> None:
+    names = [
+        unit_of(Path(it), Path("/u")).name for it in ("incident-commander.toml", "my shop.toml")
+    ]
+
+    assert names == ["incident-commander.service", "incident-commander-my-shop.service"]
+
+
+def test_rights_are_asked_for_what_was_found_and_for_nobody_who_has_them() -> None:
+    socket = {"type": "supervisord", "socket": "/run/s.sock", "program": "c"}
+    services = [
+        Found(name="a", place="systemd", resource={"type": "systemd", "unit": "a.service"}),
+        Found(name="b", place="x", resource={"type": "systemd", "unit": "b.service", "user": True}),
+        Found(name="c", place="supervisord", resource=socket),
+        Found(name="d", place="kubernetes shop", resource={}),
+    ]
+
+    text = rights_text(services, "ops")
+
+    assert '["a.service"].indexOf' in text
+    assert "b.service" not in text
+    assert "file=/run/s.sock\nchmod=0700\nchown=ops" in text
+    assert rights_text(services, "root") == "root may do all that is needed"
+
+
+def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
+    compose = yaml.safe_load(compose_text("/src", "/etc/my shop.toml", "my shop"))
+    prepare, watch, mend = (
+        compose["services"][it] for it in ("prepare", "watch", "incident-commander")
+    )
+    assert prepare["command"][:3] == ["engine", "--config", "/config/my shop.toml"]
+    assert prepare["volumes"][1]["source"] == "/etc/my shop.toml"
+    assert (ROOT / prepare["build"]["dockerfile"]).is_file()
+    assert watch["user"] == "incident-commander"
+    assert "docker.sock" not in str(watch)
+    assert "docker.sock" in str(mend)
+    assert prepare["user"] == mend["user"] == "0"
+    there = compose_text("/src", "/a.toml", "a", image="registry.test/ours:1")
+    assert yaml.safe_load(there)["x-ours"]["image"] == "registry.test/ours:1"
+    assert "build" not in there
+
+    rootless = yaml.safe_load(
+        compose_text("/src", "/a.toml", "a", "unix:///run/user/1000/docker.sock")
+    )
+    socket = rootless["services"]["incident-commander"]["volumes"][1]
+    assert socket["source"] == "/run/user/1000/docker.sock"
+    assert socket["target"] == "/var/run/docker.sock"
+    proxied = yaml.safe_load(compose_text("/src", "/a.toml", "a", "tcp://127.0.0.1:2375"))
+    mend = proxied["services"]["incident-commander"]
+    assert mend["environment"] == {"DOCKER_HOST": "tcp://127.0.0.1:2375"}
+    assert len(mend["volumes"]) == 1
+
+    settings = 'name = "a"\n\nresource = { type = "kubernetes", context = "prod" }\n'
+    cluster = Cluster("prod", "shop", ("orders",), "registry.test/watcher:1")
+    objects = {
+        it["kind"]: it for it in yaml.safe_load_all(manifest_text(cluster, settings, "shop")) if it
+    }
+
+    assert objects["ConfigMap"]["data"]["shop.toml"] == settings.replace('"prod"', '""')
+    assert objects["RoleBinding"]["subjects"][0]["kind"] == "ServiceAccount"
+    pod = objects["Deployment"]["spec"]["template"]["spec"]
+    watch, mend = pod["containers"]
+    assert watch["args"][:3] == ["engine", "--config", "/config/shop.toml"]
+    assert [it["name"] for it in mend["volumeMounts"]] == ["state", "tmp", "token"]
+    assert "token" not in str(watch["volumeMounts"])
+    several = (
+        Kubernetes("prod", "shop", "orders"),
+        Kubernetes("prod", "data", "db", kind="StatefulSet"),
+    )
+    text = manifest_text(Cluster("prod", "shop", (), "i", several), settings, "shop")
+    roles = [it for it in yaml.safe_load_all(text) if it and it["kind"] == "RoleBinding"]
+    assert [it["metadata"]["namespace"] for it in roles] == ["shop", "data"]
+    assert {it["subjects"][0]["namespace"] for it in roles} == {"shop"}
+    claim = pod["volumes"][1]["persistentVolumeClaim"]["claimName"]
+    assert yaml.safe_load(claim_text("shop"))["metadata"] == {"name": claim, "namespace": "shop"}
+
+
+def pod_for(folder: Path) -> tuple[list[str], list[str], list[str]]:
+    """What a cluster is told to run for an engine in ``folder``: first, and to ask engine and actuator."""
+    made = manifest_text(Cluster("prod", "shop", ("orders",), "i"), "name = 'a'", "shop")
+    [deployment] = [it for it in yaml.safe_load_all(made) if it and it["kind"] == "Deployment"]
+    spec = deployment["spec"]["template"]["spec"]
+    commands = (
+        spec["initContainers"][0]["command"],
+        *(it["livenessProbe"]["exec"]["command"] for it in spec["containers"]),
+    )
+    here = [
+        [it.replace("/state/incident-commander/shop", str(folder)) for it in command]
+        for command in commands
+    ]
+    return here[0], here[1], here[2]
+
+
+async def ends_with(*command: str) -> int:
+    running = await asyncio.create_subprocess_exec(*command, stderr=asyncio.subprocess.DEVNULL)
+    return await running.wait()
+
+
+async def test_a_cluster_can_ask_whether_engine_and_actuator_are_well(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    _, engine, actuator = pod_for(tmp_path)
+
+    assert await ends_with(*actuator)
+    async with serve_freeze_socket(tmp_path / "freeze.sock", lambda _: "frozen"):
+        assert not await ends_with(*actuator)
+
+    async with Hub(token="t", epoch=1, on_command=takes_nothing).serving() as hub:
+        port = hub.address.rpartition(":")[2]
+        asked = [it.replace("8700", port) for it in engine]
+        hub.publish(calm())
+        assert not await ends_with(*asked)
+        monkeypatch.setattr("engine.stream.admission.STALE_S", 0.0)
+        assert await ends_with(*asked)
+
+
+async def takes_nothing(command: Command) -> Reply:
+    return Reply(command.id, False)
+
+
+def test_keys_that_a_cluster_has_opened_to_the_group_are_closed_at_the_next_start(
+    tmp_path: Path,
+) -> None:
+    """Kubernetes does so with ``fsGroup`` when it mounts a volume."""
+    key = tmp_path / "run" / "actuator" / "key"
+    first, *_ = pod_for(tmp_path / "run")
+    subprocess.run(first, check=True)
+    key.parent.mkdir()
+    signer = Ed25519Signer.load_or_create(key)
+    key.chmod(0o660)
+    with pytest.raises(KeyFileError):
+        Ed25519Signer.load(key)
+
+    subprocess.run(first, check=True)
+
+    assert Ed25519Signer.load(key).public_key == signer.public_key
+
+
+def test_in_a_container_paths_are_named_as_the_machine_has_them() -> None:
+    name = "ab" * 32
+    for place in (f"/var/lib/docker/containers/{name}", f"/c/{name}/userdata"):
+        assert own_id(f"9 8 254:0 {place}/hostname /etc/hostname rw - ext4 /dev/vda rw\n") == name
+    assert not own_id("9 8 254:0 / / rw - ext4 /dev/vda rw\n")
+    mounts = [
+        {"Type": "bind", "Source": "/srv/shop", "Destination": "/here"},
+        {"Type": "bind", "Source": "/run/user/1000/d.sock", "Destination": "/var/run/docker.sock"},
+        {"Type": "volume", "Source": "/var/lib/docker/volumes/a/_data", "Destination": "/tmp"},
+    ]
+    config = {"Image": "registry.test/ours:1", "Labels": {"incident-commander.own": "true"}}
+
+    seat = seat_of({"Config": config, "Mounts": mounts})
+
+    assert seat is not None
+    assert seat.image == "registry.test/ours:1"
+    assert seat.outside("/here/a/shop.toml") == "/srv/shop/a/shop.toml"
+    assert seat.outside("/var/run/docker.sock") == "/run/user/1000/d.sock"
+    assert seat.outside("/tmp/shop.toml") == ""
+    assert seat.outside("/elsewhere/shop.toml") == ""
+    assert seat_of({"Config": {"Image": "other", "Labels": None}, "Mounts": mounts}) is None
+
+
+# --- what of a changed file counts -----------------------------------------------------------------
+
+
+def test_a_run_that_goes_on_says_what_of_its_file_does_not_count_yet(tmp_path: Path) -> None:
+    config, paths = tmp_path / "shop.toml", RunPaths(tmp_path / "run").make()
+    resource = "{ type = 'supervisord', socket = '/run/s.sock', program = 'a' }"
+    one = f"automation.low = 'observe'\n[[service]]\nname = 'A'\nrelease = '1'\nresource = {resource}\n"
+    config.write_text(one)
+    prepare(config, paths)
+    assert waiting(paths, config) == Waiting()
+    _found(paths)
+    assert waiting(paths, config) == Waiting()
+
+    config.write_text(one.replace("'1'", "'2'"))
+    assert waiting(paths, config) == Waiting()
+    config.write_text(one.replace("program = 'a'", "program = 'b'"))
+    assert waiting(paths, config).fleet == ("a: another what restarts it",)
+    config.write_text(f"{one.replace('observe', 'ask')}\n[[service]]\nname = 'b'")
+
+    assert list(waiting(paths, config).lines(config)) == [
+        f"not in force yet: looks after from now on: b; order it: main.py fleet set {config}",
+        f"not in force yet: automation.low ask (was observe); order it: main.py policy set {config}",
+    ]
+
+
+def _found(paths: RunPaths) -> None:
+    keys = {name: bytes([place]) * 32 for place, (name, _) in enumerate(swarm_of(5), 1)}
+    founded = Genesis(
+        name="shop",
+        nonce=b"n" * 32,
+        epoch=0,
+        n=5,
+        f=1,
+        agents=tuple(Member(name, role, keys[name]) for name, role in swarm_of(5)),
+        operators={AuthorId("operator"): b"o" * 32},
+        actuator=b"a" * 32,
+        probe=b"",
+        policy=read_rules(paths.policy).digest,
+        catalogue=catalogue_digest(),
+        manifest=read_manifest(paths.manifest).digest,
+    )
+    write(founded, paths.genesis)

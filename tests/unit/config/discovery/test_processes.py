@@ -1,0 +1,176 @@
+"""What the kernel tells of small real programs: their logs, what they listen with, and what they were told."""
+
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from engine.config.discovery.aliases import with_own_names
+from engine.config.discovery.calls import calls
+from engine.config.discovery.log_selection import Written, chosen, tells
+from engine.config.discovery.processes import metrics_addresses, with_processes
+from engine.remediation.orchestrators.discovered import Found, kind_of
+
+Started = Callable[..., Found]
+PARENT = (
+    "import subprocess, sys; subprocess.run([sys.executable, '-c', sys.argv[1], *sys.argv[2:]])"
+)
+"""Whoever serves is its child, as with php-fpm and nginx."""
+SAID = "2026-05-01 12:00:00 [error] upstream timed out\n"
+
+
+@pytest.fixture
+def start() -> Iterator[Started]:
+    """Start a program that prints a line when it is ready and ends with its input."""
+    running: list[subprocess.Popen[bytes]] = []
+
+    def started(code: str, *words: str, **variables: str) -> Found:
+        process = subprocess.Popen(
+            [
+                sys.executable,
+                "-c",
+                PARENT,
+                f"import sys\n{code}\nprint(flush=True)\nsys.stdin.read()",
+                *words,
+            ],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            env=variables,
+        )
+        running.append(process)
+        assert process.stdout is not None
+        assert process.stdout.readline()
+        return with_processes(Found(name="a", place="p", resource={}, pid=process.pid))
+
+    yield started
+    for process in running:
+        process.communicate()
+
+
+def test_a_log_that_a_child_holds_open_is_found_and_its_tables_are_not(
+    start: Started, tmp_path: Path
+) -> None:
+    for name, holds in [
+        ("app.log", SAID),
+        ("recovery.log", "\0\1"),
+        ("data.log", SAID),
+        ("b.aof", "*1\n$3\nSET\n"),
+    ]:
+        (tmp_path / name).write_text(holds)
+    files = "[open(f'{sys.argv[1]}/{name}', how) for name, how in [('data.log', 'r+'), ('recovery.log', 'a'), "
+
+    found = start(f"held = {files} ('b.aof', 'a'), ('app.log', 'a')]]", str(tmp_path))
+
+    assert found.log == str(tmp_path / "app.log")
+    assert found.missing == ()
+
+
+def test_a_service_without_a_log_says_so(start: Started) -> None:
+    assert start("").missing == ("log (it writes no file)",)
+
+
+def test_what_a_supervisor_was_told_is_not_what_a_program_was_told(
+    start: Started, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # We are who starts it. What it got from us beside its own is in our environment since our own start.
+    # A process that has given itself another name has written it over the beginning.
+    ours = next(
+        (it for it in reversed(Path("/proc/self/environ").read_text().split("\0")) if "=" in it), ""
+    )
+    inherited = dict([ours.split("=", 1)])
+
+    assert (
+        start("", **inherited, PRICES="http://prices/").told.variables
+        == start("", PRICES="http://prices/").told.variables
+    )
+
+
+def test_a_database_is_known_by_what_listens_whatever_it_is_called(start: Started) -> None:
+    found = start("import socket; held = socket.create_server(('127.0.0.1', 0))")
+
+    assert "python" in found.program
+    assert len(found.ports) == 1
+    assert kind_of("shop-data mariadbd") == ("http", True)
+
+
+@pytest.mark.parametrize(
+    ("variables", "aliases"),
+    [
+        ({"OTEL_SERVICE_NAME": "bookings-api"}, ("bookings-api",)),
+        ({"OTEL_RESOURCE_ATTRIBUTES": "a=b,service.name=bookings%20api,c=d"}, ("bookings api",)),
+        ({"OTEL_SERVICE_NAME": "A"}, ()),
+        ({"NAME": "bookings-api"}, ()),
+    ],
+)
+def test_a_service_is_also_called_what_its_telemetry_says(
+    start: Started, variables: dict[str, str], aliases: tuple[str, ...]
+) -> None:
+    assert next(with_own_names([start("", **variables)])).aliases == aliases
+
+
+def test_a_name_that_several_services_have_is_nobodys() -> None:
+    two = [Found(name=it, place="p", resource={}, aliases=("shop",)) for it in "ab"]
+
+    assert [it.aliases for it in with_own_names(two)] == [(), ()]
+
+
+def test_a_prometheus_is_found_by_the_address_that_it_was_told_to_listen_on(tmp_path: Path) -> None:
+    for pid, words in {
+        "7": ["prometheus", "--web.listen-address=:19090", "--config.file=a"],
+        "8": ["alertmanager", "--web.listen-address", "0.0.0.0:19093"],
+        "9": ["nginx", "-c", "web.listen-address"],
+    }.items():
+        (tmp_path / pid).mkdir()
+        (tmp_path / pid / "cmdline").write_text("\0".join([*words, ""]))
+
+    assert metrics_addresses(tmp_path) == ("http://127.0.0.1:19090/", "http://127.0.0.1:19093/")
+
+
+def test_settings_files_say_whom_a_proxy_asks_and_as_whom_it_answers(
+    start: Started, tmp_path: Path
+) -> None:
+    (tmp_path / "sites").mkdir()
+    (tmp_path / "proxy.conf").write_text("# http://127.0.0.1:5001\nhttp { include sites/*; }\n")
+    (tmp_path / "sites" / "shop").write_text(
+        "server { server_name shop.test *.shop.test _; location / { proxy_pass http://127.0.0.1:5000; } }\n"
+    )
+
+    proxy = start("", "-c", str(tmp_path / "proxy.conf"))
+
+    assert proxy.sites == ("shop.test",)
+    callees = [Found(name=str(it), place="p", resource={}, ports=(it,)) for it in (5000, 5001)]
+    assert [it.callee for it in calls([proxy, *callees], {})] == ["5000"]
+
+
+# --- which file -------------------------------------------------------------------------------------
+
+
+def test_the_file_that_tells_the_most_is_the_log() -> None:
+    output = Written("/log/api.log", b"GET / 200\n")
+    silent = Written("/log/nginx-stdout.log")
+    errors = Written("/log/error.log", b"", 4)
+    requests = Written("/log/access.log", b'1.2.3.4 "GET / HTTP/1.1" 200\n', 5)
+    levels = Written("/log/shop.log", b"12:00 WARN slow answer\n", 6)
+
+    assert chosen([requests, errors, output]) is output
+    assert chosen([silent, requests, errors]) is errors
+    assert chosen([silent, requests, levels]) is levels
+    assert chosen([silent]) is silent
+    assert chosen([Written("/data/0001.log", b"\0\1\2", 1)]) is None
+
+
+@pytest.mark.parametrize(
+    ("end", "is_log"),
+    [
+        (SAID.encode(), True),
+        (b'{"level":"info"}\n', True),
+        (b"\x1b[31mred words\x1b[0m\n", True),
+        (b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$5\r\nb c d\r\n", False),
+        (b"SELECT 1\0", False),
+        (b"", False),
+    ],
+)
+def test_a_log_is_made_of_words(end: bytes, is_log: bool) -> None:
+    assert tells(end) is is_log

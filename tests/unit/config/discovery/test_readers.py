@@ -1,0 +1,268 @@
+"""What tools print becomes services: recorded from real ones, of Kubernetes written by its schema."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+from engine.config.discovery.calls import calls
+from engine.remediation.orchestrators.discovered import Evidence, Found
+from engine.remediation.orchestrators.docker import inventory as from_docker
+from engine.remediation.orchestrators.kubernetes import inventory as from_kubernetes
+from engine.remediation.orchestrators.supervisord import inventory as from_supervisord
+from engine.remediation.orchestrators.systemd import inventory as from_systemd
+
+RECORDED = Path(__file__).parent / "recorded"
+PASSWORD = "hunter2-Tr0ub4dor"
+
+
+def _by_name(services: tuple[Found, ...]) -> dict[str, Found]:
+    return {it.name: it for it in services}
+
+
+# --- supervisord ----------------------------------------------------------------------------------
+
+
+def _program(name: str, group: str, state: str, **more: object) -> dict[str, object]:
+    return {"name": name, "group": group, "statename": state, "pid": 0, "start": 9, **more}
+
+
+def test_programs_of_supervisord_are_called_as_supervisorctl_does() -> None:
+    found = from_supervisord.services(
+        "/run/s.sock",
+        [
+            _program("front", "front", "RUNNING", pid=7, stdout_logfile="/var/log/front.log"),
+            _program("worker", "jobs", "FATAL", logfile="/tmp/worker-stdout---supervisor-a1b2.log"),
+            _program("spare", "spare", "STOPPED", start=0),
+        ],
+    )
+
+    assert [(it.name, it.state, it.pid, it.log) for it in found] == [
+        ("front", "", 7, "/var/log/front.log"),
+        ("jobs:worker", "down (fatal)", 0, ""),
+    ]
+    assert found[1].resource["program"] == "jobs:worker"
+    assert found[1].missing == ("log (set stdout_logfile)",)
+
+
+def test_who_may_end_at_once_is_a_job_of_supervisord() -> None:
+    found = from_supervisord.services(
+        "/run/s.sock",
+        [
+            _program("report", "report", "EXITED"),
+            _program("import", "import", "EXITED", spawnerr="unexpected exit"),
+            _program("front", "front", "EXITED", spawnerr="unexpected exit"),
+            _program("mariadb", "mariadb", "EXITED", stop=90_000),
+        ],
+        [
+            {"name": "import", "group": "import", "startsecs": 0},
+            {"name": "front", "group": "front", "startsecs": 1},
+        ],
+    )
+
+    assert [(it.name, it.job, it.state) for it in found] == [
+        ("report", True, "has done its work"),
+        ("import", True, "down (exited)"),
+        ("front", False, "down (exited)"),
+        ("mariadb", False, "down (exited)"),
+    ]
+
+
+# --- systemd --------------------------------------------------------------------------------------
+
+
+def test_of_systemd_those_that_people_added_are_found() -> None:
+    found = _by_name(from_systemd.services((RECORDED / "systemctl_show.txt").read_text()))
+
+    assert found.keys() == {"broken", "nginx", "postgresql@15-main", "prices", "shop-orders"}
+    assert found["shop-orders"].pid > 0
+    assert found["shop-orders"].after == ("prices",)
+    assert found["broken"].state == "down (exit-code)"
+    assert found["prices"].resource == {"type": "systemd", "unit": "prices.service"}
+
+
+def test_of_systemds_oneshots_those_are_jobs_that_people_have_a_timer_for() -> None:
+    def unit(name: str, **more: str) -> str:
+        told = {
+            "Id": f"{name}.service",
+            "LoadState": "loaded",
+            "Type": "oneshot",
+            "FragmentPath": f"/etc/systemd/system/{name}.service",
+            "UnitFileState": "disabled",
+            "ActiveState": "inactive",
+            "TriggeredBy": f"{name}.timer",
+        }
+        return "\n".join(f"{key}={value}" for key, value in {**told, **more}.items())
+
+    units = [
+        unit("nightly"),
+        unit("dump", ActiveState="failed", Result="exit-code"),
+        unit("swap-on", TriggeredBy=""),
+        unit("man-db", FragmentPath="/lib/systemd/system/man-db.service"),
+    ]
+
+    found = from_systemd.services("\n\n".join(units))
+
+    assert [(it.name, it.job, it.state) for it in found] == [
+        ("nightly", True, "has done its work"),
+        ("dump", True, "down (exit-code)"),
+    ]
+
+
+def test_nothing_that_is_no_unit_is_one() -> None:
+    assert from_systemd.services("") == ()
+    assert from_systemd.services("Failed to connect to bus\n\nId=\nLoadState=loaded") == ()
+
+
+# --- docker ---------------------------------------------------------------------------------------
+
+
+def test_containers_and_services_of_compose_are_found_and_finished_jobs_are_not() -> None:
+    found = _by_name(
+        from_docker.services(json.loads((RECORDED / "docker_inspect.json").read_text()))
+    )
+
+    assert found.keys() == {"api", "cache", "db", "legacy"}
+    assert found["api"].resource == {"type": "compose", "project": "shop", "service": "api"}
+    assert found["api"].state == "unhealthy"
+    assert found["api"].pages == ("http://127.0.0.1:18080/",)
+    assert found["legacy"].resource == {"type": "docker", "container": "legacy"}
+    assert {(it.caller, it.callee, it.known_by) for it in calls(found.values(), {})} == {
+        ("api", "db", Evidence.ENVIRONMENT),
+        ("api", "cache", Evidence.GUESS),
+    }
+    assert PASSWORD not in repr(found)
+
+
+def _container(**config: object) -> dict[str, object]:
+    ports = {"8080/tcp": [{"HostIp": "0.0.0.0", "HostPort": "80"}]}
+    return {
+        "Name": "/a",
+        "State": {"Status": "running"},
+        "Config": config,
+        "NetworkSettings": {"Ports": ports},
+    }
+
+
+def test_a_health_page_with_a_secret_in_its_address_is_not_written_down() -> None:
+    def pages(address: str) -> tuple[str, ...]:
+        test = {"Test": ["CMD-SHELL", f"curl -f {address} || exit 1"]}
+        return from_docker.services([_container(Healthcheck=test)])[0].pages
+
+    assert pages("http://localhost:8080/api/healthz") == ("http://127.0.0.1:80/api/healthz",)
+    assert pages(f"http://localhost:8080/{PASSWORD}/health") == ()
+    assert pages(f"http://localhost:8080/health?key={PASSWORD}") == ()
+    assert pages(f"http://me:{PASSWORD}@localhost:8080/health") == ()
+    assert pages("http://localhost:9090/health") == ()
+
+
+def test_a_container_that_says_little_is_found_all_the_same() -> None:
+    found = from_docker.services([{"Name": "/a", "State": {"Status": "exited", "ExitCode": 137}}])
+
+    assert [(it.name, it.state) for it in found] == [("a", "down (code 137)")]
+
+
+# --- kubernetes -----------------------------------------------------------------------------------
+
+
+def _workload(kind: str, name: str, ready: int = 1, **container: object) -> dict[str, object]:
+    labels = {"app": name}
+    template = {
+        "metadata": {"labels": labels},
+        "spec": {"containers": [{"name": name, **container}]},
+    }
+    return {
+        "kind": kind,
+        "metadata": {"name": name, "namespace": "shop"},
+        "spec": {"replicas": 1, "template": template},
+        "status": {"readyReplicas": ready},
+    }
+
+
+CONFIG = {
+    "current-context": "prod",
+    "contexts": [{"name": "prod", "context": {"cluster": "c", "user": "me", "namespace": "shop"}}],
+    "clusters": [
+        {"name": "c", "cluster": {"server": f"https://me:{PASSWORD}@k8s.example.com:6443"}}
+    ],
+    "users": [{"name": "me", "user": {"token": "REDACTED"}}],
+}
+
+
+def test_a_context_is_named_with_account_and_server_and_without_passwords() -> None:
+    context = from_kubernetes.context_of(CONFIG)
+
+    assert str(context) == "prod at k8s.example.com as me, namespace shop"
+    assert context is not None
+    assert not from_kubernetes.is_near(context.server)
+    assert from_kubernetes.is_near("127.0.0.1")
+    assert from_kubernetes.context_of({"current-context": "", "contexts": None}) is None
+
+
+def test_workloads_are_found_and_called_by_the_names_of_their_services() -> None:
+    context = from_kubernetes.context_of(CONFIG)
+    assert context is not None
+    front = {
+        "kind": "Service",
+        "metadata": {"name": "prices-v2"},
+        "spec": {"selector": {"app": "pricing"}},
+    }
+    env = [
+        {"name": "PRICES", "value": f"http://u:{PASSWORD}@prices-v2.shop.svc:80/"},
+        {"name": "KEY", "valueFrom": {"secretKeyRef": {"name": "a", "key": "b"}}},
+    ]
+    orders = _workload("Deployment", "orders", env=env, image="registry.test:5000/shop/orders:1")
+    pricing = _workload("Deployment", "pricing", ready=0)
+    listed = {
+        "items": [front, orders, pricing, _workload("StatefulSet", "db", image="postgres:16")]
+    }
+
+    found = _by_name(from_kubernetes.services(listed, context))
+
+    assert found.keys() == {"orders", "pricing", "db"}
+    assert found["orders"].resource == {
+        "type": "kubernetes",
+        "context": "prod",
+        "namespace": "shop",
+        "deployment": "orders",
+    }
+    assert (found["orders"].program, found["pricing"].state) == ("orders", "0 of 1 ready")
+    assert found["db"].resource["kind"] == "StatefulSet"
+    assert [(it.caller, it.callee) for it in calls(found.values(), {})] == [("orders", "pricing")]
+    assert PASSWORD not in repr(found)
+
+
+def test_only_what_runs_several_times_and_keeps_nothing_may_get_another_pod() -> None:
+    context = from_kubernetes.context_of(CONFIG)
+    assert context is not None
+    several, alone, stored, owned = (_workload("Deployment", name) for name in "abcd")
+    claim = {"volumes": [{"persistentVolumeClaim": {"claimName": "c"}}], "containers": [{}]}
+    several["spec"] = {"replicas": 3, "template": {"spec": {"containers": [{}]}}}
+    stored["spec"] = {"replicas": 3, "template": {"spec": claim}}
+    owned["spec"] = several["spec"]
+    owned["metadata"] = {"name": "d", "labels": {"kustomize.toolkit.fluxcd.io/name": "shop"}}
+
+    found = from_kubernetes.services({"items": [several, alone, stored, owned]}, context)
+
+    assert [it.resource.get("most_replicas") for it in found] == [5, None, None, None]
+
+
+def test_nobody_watches_containers_of_his_own_image() -> None:
+    own = {"Name": "/eager_turing", "Config": {"Labels": {from_docker.OWN: "true"}}}
+
+    assert not from_docker.services([own])
+
+
+# --- podman ---------------------------------------------------------------------------------------
+
+
+def test_containers_of_podman_are_read_in_its_own_forms() -> None:
+    def container(name: str, **more: object) -> dict[str, Any]:
+        state = {"Status": "stopped", "ExitCode": 1, "OOMKilled": True}
+        restart = {"RestartPolicy": {"Name": "always"}}
+        config = {"Entrypoint": "/bin/run --stock http://stock:80", "Cmd": None, "Labels": None}
+        return {"Name": name, "State": state, "HostConfig": restart, "Config": config, **more}
+
+    found = from_docker.services([container("orders"), container("pod-infra", IsInfra=True)])
+
+    assert [(it.name, it.state) for it in found] == [("orders", "down (code 1)")]
+    assert found[0].told.names("stock", 80)

@@ -1,0 +1,286 @@
+"""The settings file: what it may say, and one clear error for everything else."""
+
+from pathlib import Path
+
+import pytest
+
+from engine.config.loader import (
+    prepare,
+    read_policy,
+    read_settings,
+    settings_of,
+    unordered,
+    with_bindings,
+)
+from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.core.aws.bindings import EcsService
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.remediation.resources.bindings import Supervisord
+
+FLEET = """
+name = "tiny"
+[objective]
+subject = "orders"
+availability_permille = 990
+latency_ms = 1000
+hold_ms = 5000
+[[service]]
+name = "orders"
+kind = "http"
+release = "1"
+"""
+GOOD = """
+fleet = "fleet.toml"
+[doors]
+port = 4318
+[[prometheus]]
+url = "http://127.0.0.1:9090"
+query = [{ metric = "queue", promql = "queue_length" }]
+[[log]]
+service = "orders"
+path = "/var/log/orders.log"
+format = "plain"
+[[limit]]
+service = "orders"
+metric = "queue"
+kind = "queue"
+limit = 10000
+[resources.orders]
+type = "ecs"
+cluster = "shop"
+service = "orders"
+"""
+ROTA = """
+[tell]
+mail = "ana@example.com"
+page = [{ by = "mail", when = "mon-fir 08:00-20:00" }]
+"""
+
+
+def _local(fields: str) -> str:
+    table = f'[resources.orders]\ntype = "command"\nstatus = ["/bin/true"]\n{fields}'
+    return f'fleet = "fleet.toml"\n{table}'
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Path:
+    (tmp_path / "fleet.toml").write_text(FLEET)
+    return tmp_path
+
+
+def _write(folder: Path, text: str) -> Path:
+    path = folder / "prod.toml"
+    path.write_text(text)
+    return path
+
+
+def test_a_whole_file_is_read_as_it_stands(folder: Path) -> None:
+    settings, manifest, _ = read_settings(_write(folder, GOOD))
+    assert settings.resources == {"orders": EcsService("shop", "orders")}
+    assert (manifest.name, settings.agents) == ("tiny", 5)
+
+
+def test_services_may_be_on_aws_or_here_or_watched_only(folder: Path) -> None:
+    more = "".join(
+        f'[[service]]\nname = "{it}"\nkind = "http"\nrelease = "1"\n' for it in ("a", "b")
+    )
+    (folder / "fleet.toml").write_text(FLEET + more)
+    here = '[resources.a]\ntype = "Supervisord"\nsocket = "/run/supervisor.sock"\nprogram = "a"'
+
+    settings, _, _ = read_settings(_write(folder, GOOD + here))
+
+    assert settings.resources == {
+        "orders": EcsService("shop", "orders"),
+        "a": Supervisord("/run/supervisor.sock", "a"),
+    }
+
+
+def test_files_that_begin_with_a_byte_order_mark_are_read_as_without(folder: Path) -> None:
+    (folder / "policy.toml").write_text("[limits]\nattempts = 2\n", encoding="utf-8-sig")
+    (folder / "fleet.toml").write_text(FLEET, encoding="utf-8-sig")
+    path = folder / "prod.toml"
+    path.write_text('policy = "policy.toml"\n' + GOOD.lstrip(), encoding="utf-8-sig")
+
+    settings, manifest, rules = read_settings(path)
+
+    assert (settings.fleet, manifest.name, rules.limits.attempts) == ("fleet.toml", "tiny", 2)
+
+
+def test_a_command_that_others_could_change_is_refused_with_the_remedy(folder: Path) -> None:
+    ctl = folder / "ctl"
+    ctl.write_text("#!/bin/sh\n")
+    ctl.chmod(0o777)
+
+    with pytest.raises(Malformed, match=f"others can write {ctl}; run: chmod go-w {ctl}"):
+        read_settings(_write(folder, _local(f'restart = ["{ctl}"]')))
+
+
+def test_a_run_keeps_its_settings_and_what_its_genesis_pins(folder: Path) -> None:
+    path, paths = _write(folder, GOOD), RunPaths(folder / "run").make()
+    assert settings_of(paths) is None
+    assert prepare(path, paths) == settings_of(paths)
+    settings = settings_of(paths)
+    pinned = with_bindings(read_manifest(folder / "fleet.toml"), settings)
+    assert read_manifest(paths.manifest) == pinned
+    assert unordered(pinned, settings) == []
+    assert unordered(pinned, None) == ["orders"]
+    paths.genesis.write_text("founded")
+    (folder / "fleet.toml").write_text(FLEET.replace("tiny", "other"))
+    prepare(path, paths)
+    assert read_manifest(paths.manifest) == pinned
+
+
+@pytest.mark.parametrize(
+    ("text", "why"),
+    [
+        ("fleet = [", "no TOML"),
+        ("fleet = 3", r"Expected `str`, got `int` - at `\$.fleet`"),
+        ("unknown = 1\nfleet = 'fleet.toml'", "unknown field"),
+        (GOOD.replace("orders]", "payments]"), "'payments' is not in fleet.toml"),
+        (GOOD.replace('service = "orders"\npath', 'service = "cart"\npath'), "'cart' is not in"),
+        (
+            GOOD.replace('service = "orders"\nmetric', 'service = "cart"\nmetric'),
+            "'cart' is not in",
+        ),
+        (GOOD.replace('kind = "queue"', 'kind = "errors"'), "kind is memory, disk"),
+        (GOOD.replace("limit = 10000", "limit = 0"), "> 0"),
+        (
+            GOOD.replace('"ecs"', '"upstart"'),
+            "'upstart' is unknown; it is one of asg, command, compose, docker, ecs",
+        ),
+        (GOOD.replace('type = "ecs"', ""), "resources.orders: there is no type; it is one of"),
+        (
+            GOOD.replace("cluster", "clusterx"),
+            "'clusterx'; did you mean 'cluster'. ecs takes cluster",
+        ),
+        (_local('restart = "/bin/ctl restart"'), r'write \["/bin/ctl","restart"\]'),
+        (_local('restart = ["ctl", "restart"]'), "restart begins with 'ctl'; write its absolute"),
+        (_local(""), "resources.orders: missing required field `restart`"),
+        (_local('restart = ["/bin/true"]\nroll_back = ["/bin/true", "1"]'), 'no "{release}"'),
+        (
+            _local('restart = ["/bin/no-such"]'),
+            "resources.orders: restart: /bin/no-such: no such file",
+        ),
+        ("fleet = 'fleet.toml'\nresources = 3", "resources is no table"),
+        (f"{GOOD}{ROTA}", "mon-fir.*see docs/telling.md for the form"),
+        ("fleet = 'nowhere.toml'", "nowhere.toml: cannot read the manifest"),
+    ],
+)
+def test_what_is_wrong_is_one_error_that_names_the_place(folder: Path, text: str, why: str) -> None:
+    with pytest.raises(Malformed, match=why):
+        read_settings(_write(folder, text))
+
+
+# --- the fleet in the same file -------------------------------------------------------------------
+
+WHOLE = """
+automation.high = "observe"
+
+[[service]]
+name = "OrderService"
+health = "http://127.0.0.1:5000/healthz"
+log = "/var/log/orders.log"
+resource = { type = "supervisord", socket = "/run/supervisor.sock", program = "orders" }
+calls = { "shop.payments" = "sockets" }
+aliases = ["Bestellungen"]
+
+[[service]]
+name = "shop.payments"
+
+[[call]]
+caller = "Customers"
+callee = "bestellungen"
+
+[[log]]
+service = "Shop Payments"
+path = "/var/log/payments.json"
+"""
+
+
+def test_one_file_may_hold_the_fleet_with_names_as_people_write_them(tmp_path: Path) -> None:
+    path, paths = _write(tmp_path, WHOLE), RunPaths(tmp_path / "run").make()
+
+    settings, manifest, rules = read_settings(path)
+
+    assert [it.name for it in manifest.service] == ["order-service", "shop-payments"]
+    assert [(it.caller, it.callee, it.known_by) for it in manifest.call] == [
+        ("customers", "order-service", ""),
+        ("order-service", "shop-payments", "sockets"),
+    ]
+    assert manifest.service[0].aliases == ("OrderService", "Bestellungen")
+    assert (manifest.name, manifest.objective.availability_permille) == ("prod", 990)
+    assert settings.health == {"order-service": "http://127.0.0.1:5000/healthz"}
+    assert settings.resources == {"order-service": Supervisord("/run/supervisor.sock", "orders")}
+    assert {(it.service, it.format) for it in settings.log} == {
+        ("order-service", "plain"),
+        ("shop-payments", "json"),
+    }
+    assert rules.in_words() == "low auto, medium ask, high observe"
+    assert prepare(path, paths) == settings == settings_of(paths)
+    assert read_manifest(paths.manifest) == with_bindings(manifest, settings)
+
+
+def test_a_manifest_of_its_own_may_have_names_as_people_write_them(folder: Path) -> None:
+    (folder / "fleet.toml").write_text(FLEET.replace('"orders"', '"OrderService"'))
+    path, paths = _write(folder, "fleet = 'fleet.toml'"), RunPaths(folder / "run").make()
+
+    _, manifest, _ = read_settings(path)
+    prepare(path, paths)
+
+    assert (manifest.service[0].name, manifest.objective.subject) == ("order-service",) * 2
+    assert read_manifest(paths.manifest) == manifest
+    (folder / "fleet.toml").write_text(f"agents = 5\n{FLEET.replace('orders', 'Orders')}")
+    with pytest.raises(Malformed, match=r"fleet.toml: a manifest has .* remove 'agents'"):
+        read_settings(path)
+
+
+def test_a_policy_is_read_from_its_own_file_and_from_settings(tmp_path: Path) -> None:
+    own = tmp_path / "policy.toml"
+    own.write_text("[automation]\nhigh = 'observe'")
+
+    assert read_policy(own) == read_policy(_write(tmp_path, WHOLE))
+    with pytest.raises(Malformed, match="cannot read the policy"):
+        read_policy(tmp_path / "nowhere.toml")
+
+
+def test_names_may_be_spelled_as_people_do_beside_a_manifest_too(folder: Path) -> None:
+    settings, _, _ = read_settings(_write(folder, GOOD.replace('"orders"', '"Orders"')))
+
+    assert {*settings.resources, settings.log[0].service, settings.limit[0].service} == {"orders"}
+
+
+@pytest.mark.parametrize(
+    ("text", "why"),
+    [
+        ("agents = 5", r"there is no service; write \[\[service\]\]"),
+        ("service = 3", "service is no list"),
+        ("service = [3]", "service 1 is no table"),
+        ("[[service]]\nkind = 'http'", "service 1 has no name; write name ="),
+        ("[[service]]\nname = 3", "service 1 has no name"),
+        ("[[service]]\nname = 'a'\n[[service]]\nname = 'A'", "'a' is listed twice"),
+        ("[[service]]\nname = 'a'\ncalls = 'b'", r"calls is no list; write calls = \["),
+        ("[[service]]\nname = 'a'\ncalls = ['b']", "call to 'b', which is no service"),
+        ("[[service]]\nname = 'a'\nhealthy = 'x'", "unknown field `healthy`"),
+        ("fleet = 'fleet.toml'\n[[service]]\nname = 'a'", "'service' stands here too; remove one"),
+        ("[health]\nb = 'http://h/'\n[[service]]\nname = 'a'", "'b' is not in any"),
+        (
+            "[[service]]\nname = 'a'\nhealth = 'http://h/'\n[health]\na = 'http://h/'",
+            r"health of 'a' stands in its \[\[service\]\] and in \[health\]",
+        ),
+        (
+            "[[service]]\nname = 'a'\n[health]\na = 'http://h/'\nA = 'http://h/'",
+            "'A' stands twice in .health., with two spellings",
+        ),
+        (
+            "policy = 'p.toml'\n[automation]\nlow = 'auto'\n[[service]]\nname = 'a'",
+            r"\[automation\] stands here and in p.toml",
+        ),
+    ],
+)
+def test_a_wrong_fleet_in_the_same_file_is_one_error_that_names_it(
+    tmp_path: Path, text: str, why: str
+) -> None:
+    with pytest.raises(Malformed, match=why) as raised:
+        read_settings(_write(tmp_path, text))
+    assert str(raised.value).startswith(str(tmp_path / "prod.toml"))

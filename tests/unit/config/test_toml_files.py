@@ -1,0 +1,71 @@
+"""Files that people write: in which encodings they are read, and how much of them."""
+
+from pathlib import Path
+
+import pytest
+
+from engine.config.loader import read_settings
+from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
+from engine.core.codec import Malformed
+from engine.core.io.toml_files import MAX_BYTES, MAX_DOTS, MAX_PARTS, parsed, tables_in
+from tests.parser_limits import assert_held_at_its_limit
+
+TEXT = 'name = "Zahlungen für Käufer"\r\n[service]\r\nport = 8080\r\n'
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
+def test_a_file_says_the_same_in_every_encoding_of_unicode(tmp_path: Path, encoding: str) -> None:
+    path = tmp_path / "settings.toml"
+    path.write_bytes(TEXT.encode(encoding))
+
+    assert tables_in(path) == {"name": "Zahlungen für Käufer", "service": {"port": 8080}}
+
+
+def test_a_file_in_an_old_code_page_is_refused_with_its_line(tmp_path: Path) -> None:
+    path = tmp_path / "settings.toml"
+    path.write_bytes(b"a = 1\n" + TEXT.encode("cp1252"))
+
+    with pytest.raises(Malformed, match=r"settings\.toml: line 2 is no UTF-8; save the file"):
+        tables_in(path)
+
+
+@pytest.mark.parametrize(
+    ("text", "why"),
+    [
+        ("#" * (MAX_BYTES + 1), "longer than 1 MiB; leave out"),
+        ("a=[" + "1," * MAX_PARTS + "]", f"{MAX_PARTS} are read: leave some out"),
+        ("\n" + "a." * (MAX_DOTS + 1) + "a=1", f"line 2: a key with over {MAX_DOTS} dots"),
+        ('["a"' + ' . "b c"' * (MAX_DOTS + 1) + "]", f"line 1: a key with over {MAX_DOTS} dots"),
+        ("a = " + "1" * 5_000, "no TOML"),
+    ],
+    ids=["long", "many parts", "dots", "quoted dots", "long number"],
+)
+def test_what_is_too_much_is_refused_by_name_and_limit(tmp_path: Path, text: str, why: str) -> None:
+    path = tmp_path / "settings.toml"
+    path.write_text(text)
+
+    with pytest.raises(Malformed, match=rf"settings\.toml: .*{why}"):
+        tables_in(path)
+
+
+def test_the_dearest_toml_is_read_in_time() -> None:
+    def tables(share: float) -> str:
+        return "".join(f"[a.b{it}]\n" for it in range(int(MAX_PARTS * share / 2)))
+
+    assert_held_at_its_limit(parsed, tables)
+
+
+def test_the_largest_fleet_is_read_in_time(tmp_path: Path) -> None:
+    def build(share: float) -> Path:
+        count = int(MAX_SERVICES * share)
+        services = "".join(
+            f'[[service]]\nname = "Service{it}"\nhealth = "http://127.0.0.1:{it + 1}/health"\n'
+            f"log = '/var/log/{it}'\n"
+            f"calls = {[f'service-{(it + more) % count}' for more in range(1, 13)]}\n"
+            for it in range(count)
+        )
+        path = tmp_path / f"{count}.toml"
+        path.write_text(services)
+        return path
+
+    assert_held_at_its_limit(read_settings, build)

@@ -1,0 +1,108 @@
+"""The bus as it is reached from other machines, by whoever goes on while its servers change."""
+
+import asyncio
+from contextlib import AsyncExitStack
+from pathlib import Path
+from socket import create_server
+
+import msgspec
+import pytest
+from structlog.testing import capture_logs
+
+from engine.consensus.bus.nats import BusCredential, NatsBus
+from engine.consensus.bus.nkey import BusKey
+from engine.consensus.bus.remote import Far, Member, Server, write_far
+from engine.consensus.bus.server import own_server, prepare
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.paths import RunPaths
+from engine.core.types import Post
+from tests.until import until
+
+
+def free_address() -> str:
+    with create_server(("127.0.0.1", 0)) as probe:
+        return f"127.0.0.1:{probe.getsockname()[1]}"
+
+
+class Machine:
+    """One with a server of its own, to which ``db1`` comes by ``key``."""
+
+    def __init__(self, folder: Path, key: BusKey) -> None:
+        self.paths = RunPaths(folder).make()
+        self.server: Server = own_server(self.paths, free_address())
+        write_far(self.paths, Far((self.server,), {"db1": Member(key.public, Post.HANDS)}))
+
+    async def serve(self, until_then: AsyncExitStack) -> asyncio.subprocess.Process:
+        prepared = prepare(self.paths, ["detection-1"])
+        process = await asyncio.create_subprocess_exec(
+            *prepared.argv, stderr=asyncio.subprocess.DEVNULL
+        )
+
+        async def end() -> None:
+            if process.returncode is None:
+                process.kill()
+            await process.wait()
+
+        until_then.push_async_callback(end)
+        await prepared.wait_ready()
+        return process
+
+
+# The library calls aiohttp as older releases of that want it.
+@pytest.mark.filterwarnings("ignore:parameter 'timeout':DeprecationWarning")
+@pytest.mark.timeout(60)
+async def test_who_has_lost_the_only_server_goes_to_one_that_came_since(tmp_path: Path) -> None:
+    credential = tmp_path / "db1.json"
+    key = BusKey(credential.with_suffix(".key"))
+    first, second = (Machine(tmp_path / name, key) for name in ("first", "second"))
+
+    def write_down(*machines: Machine) -> None:
+        far = Far(tuple(it.server for it in machines))
+        known = BusCredential(",".join(far.urls), "db1", "", far.certificates)
+        replace_file(credential, msgspec.json.encode(known), mode=PRIVATE)
+
+    async with AsyncExitStack() as stack:
+        process = await first.serve(stack)
+        write_down(first)
+        bus = await NatsBus.connect(credential)
+        stack.push_async_callback(bus.close)
+        process.kill()
+        await until(lambda: not bus.connected)
+
+        await second.serve(stack)
+        write_down(first, second)
+
+        await until(lambda: bus.connected, 10)
+
+
+async def node_connection(tmp_path: Path, stack: AsyncExitStack) -> NatsBus:
+    """Return a node's connection whose only server has just stopped."""
+    credential = tmp_path / "db1.json"
+    machine = Machine(tmp_path / "engine", BusKey(credential.with_suffix(".key")))
+    far = Far((machine.server,))
+    known = BusCredential(far.urls[0], "db1", "", far.certificates)
+    replace_file(credential, msgspec.json.encode(known), mode=PRIVATE)
+    process = await machine.serve(stack)
+    bus = await NatsBus.connect(credential)
+    stack.push_async_callback(bus.close)
+    await bus.subscribe("news.*", lambda *_: None)
+    process.kill()
+    await process.wait()
+    await until(lambda: not bus.connected)
+    return bus
+
+
+@pytest.mark.filterwarnings("ignore:parameter 'timeout':DeprecationWarning")
+@pytest.mark.timeout(60)
+async def test_closing_with_unsent_messages_while_the_server_restarts(tmp_path: Path) -> None:
+    before = asyncio.all_tasks()
+    async with AsyncExitStack() as stack:
+        with capture_logs() as logged:
+            bus = await node_connection(tmp_path, stack)
+            await until(lambda: any("connect" in it.get("why", "") for it in logged))
+        await bus.publish("seen.db1", b"unsent")
+
+        await bus.close()
+
+    await until(lambda: asyncio.all_tasks() == before)
+    assert not any("object at 0x" in it.get("why", "") for it in logged)

@@ -1,0 +1,35 @@
+"""Every catalogue that a genesis may pin keeps its digest and can be upgraded to the newest."""
+
+import msgspec
+import pytest
+
+from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
+from engine.consensus.cluster.epoch_changes import Changes
+from engine.consensus.cluster.epoch_config import period_of
+from engine.core.codec import encode
+from engine.core.types import CommandId, Upgraded
+from tests.court import MANIFEST, OPERATOR, VERIFIER, Court
+
+PINNED = [
+    (1, "ac7664ea97a0b1b8547b036d"),
+    (2, "eb697e003b0eb52a0a729917"),
+    (2, "c09d4869ee74218c9c969072"),
+    (3, "5c523522da667dd873ad2268"),
+    (4, "5aa6d64cbb8835c20dbc6afc"),
+]
+"""Format and start of the digest. Append a row for a new catalogue; never edit one."""
+
+
+def test_no_catalogue_changes_its_digest() -> None:
+    assert [(it.fold, it.digest.hex()[:24]) for it in RELEASED] == PINNED
+
+
+@pytest.mark.parametrize("older", RELEASED[:-1], ids=lambda it: f"format-{it.fold}")
+def test_every_older_catalogue_upgrades_to_the_newest(older: Catalogue) -> None:
+    genesis = msgspec.structs.replace(
+        Court().genesis, catalogue=older.digest, manifest=MANIFEST.digest_in(older.fold)
+    )
+    changes = Changes(genesis, VERIFIER, period_of(genesis))
+
+    assert changes.order(1, OPERATOR, 0, Upgraded(CommandId("up"), encode(NEWEST))) == ""
+    assert changes.charter(bytes(32)).catalogue == NEWEST.digest

@@ -1,0 +1,289 @@
+"""Fleet, repairs and people change with an epoch; what the first release founded keeps its own rules."""
+
+import msgspec
+import pytest
+
+from engine.consensus.cluster.action_catalogue import objection_to, plan
+from engine.consensus.cluster.catalogues import (
+    FIRST,
+    NEWEST,
+    Catalogue,
+    Rule,
+    founding_catalogue,
+    ordered_catalogue,
+)
+from engine.consensus.cluster.effective_policy import founding_law
+from engine.consensus.cluster.epoch_changes import Changes
+from engine.consensus.cluster.epoch_config import difference_in_words, law_of, period_of
+from engine.consensus.cluster.fleet_manifest import CallSpec, ServiceSpec, read_manifest
+from engine.consensus.cluster.policy import DRILL_RULES
+from engine.consensus.state_machine import operation_sizes
+from engine.core.codec import Malformed, decode, encode
+from engine.core.types import (
+    Arranged,
+    AuthorId,
+    CommandId,
+    Dismissed,
+    Duty,
+    Policy,
+    Reach,
+    Risk,
+    ServiceName,
+    Sighted,
+    Upgraded,
+)
+from tests.court import (
+    AGENTS,
+    MANIFEST,
+    OPERATOR,
+    OTHER_OPERATOR,
+    PAYMENTS,
+    SHOP,
+    VERIFIER,
+    Court,
+    restart,
+)
+
+GRACE = AuthorId("grace")
+MAILER = Sighted(ServiceName("mailer"), release="2.0", shown="Mailer")
+SMALLER = msgspec.structs.replace(MANIFEST, call=MANIFEST.call[:-1])
+LATER = Catalogue(99, NEWEST.rules)
+
+
+def command(name: str = "c") -> CommandId:
+    return CommandId(name)
+
+
+def changes(court: Court | None = None) -> Changes:
+    genesis = (court or Court()).genesis
+    return Changes(genesis, VERIFIER, period_of(genesis))
+
+
+def first_changes() -> Changes:
+    genesis = msgspec.structs.replace(
+        Court().genesis, catalogue=FIRST.digest, manifest=MANIFEST.digest_in(1)
+    )
+    return Changes(genesis, VERIFIER, period_of(genesis))
+
+
+def law(counted: Changes, constitution):
+    return law_of(constitution, founding_law(Court().genesis, DRILL_RULES, MANIFEST))
+
+
+# --- what the first release pinned ----------------------------------------------------------------
+
+
+def test_the_first_release_finds_what_it_pinned() -> None:
+    shop = read_manifest(SHOP)
+
+    assert shop.digest_in(1).hex().startswith("6c831ce4f6399ddc6fc09d40")
+    assert FIRST.digest.hex().startswith(FIRST_CATALOGUE)
+    assert founding_catalogue(FIRST.digest) == FIRST
+    assert founding_catalogue(NEWEST.digest) == NEWEST
+
+
+FIRST_CATALOGUE = "ac7664ea97a0b1b8547b036d"
+
+
+def test_what_only_a_later_form_can_say_changes_the_digest_of_the_first() -> None:
+    trusted = msgspec.structs.replace(MANIFEST.service[0], may={"*": Policy.ASK})
+    fleet = msgspec.structs.replace(MANIFEST, service=(trusted, *MANIFEST.service[1:]))
+
+    assert fleet.digest_in(1) != MANIFEST.digest_in(1)
+
+
+def test_a_field_at_its_default_is_not_in_the_bytes_that_are_pinned() -> None:
+    spec = ServiceSpec(PAYMENTS, "http", "1")
+
+    assert decode(encode(spec), ServiceSpec) == spec
+    assert b"aliases" not in encode(spec)
+
+
+# --- releases are told apart before they vote -----------------------------------------------------
+
+
+def test_a_cluster_of_a_later_release_is_refused_with_the_remedy() -> None:
+    with pytest.raises(Malformed, match="founded by a later release"):
+        founding_catalogue(LATER.digest)
+
+
+def test_who_cannot_follow_the_next_epoch_does_not_begin_it() -> None:
+    court = Court()
+    counted = changes(court)
+    counted.order(1, OPERATOR, 0, Upgraded(command(), encode(NEWEST)))
+    counted.order(1, OPERATOR, 0, Arranged(command(), encode(SMALLER)))
+    charter = counted.charter(bytes(32))
+    amendments = msgspec.structs.replace(charter.amendments, catalogue=LATER)
+    beyond = msgspec.structs.replace(
+        charter, begins=charter.begins._replace(amendments=amendments), catalogue=LATER.digest
+    )
+
+    with pytest.raises(Malformed, match="start it anew with a later release"):
+        counted.following(beyond)
+
+
+# --- upgrading ------------------------------------------------------------------------------------
+
+
+def test_the_first_format_takes_nothing_new_but_its_upgrade() -> None:
+    counted = first_changes()
+
+    assert counted.order(1, OPERATOR, 0, Arranged(command(), encode(SMALLER))) == (
+        "this cluster is of format 1; upgrade it first"
+    )
+    assert counted.order(2, OPERATOR, 0, Upgraded(command(), encode(NEWEST))) == ""
+    charter = counted.charter(bytes(32))
+
+    assert counted.boundary == 192
+    assert charter.catalogue == NEWEST.digest
+    assert difference_in_words(charter, counted.constitution, DRILL_RULES) == (
+        "repairs and rules of format 4"
+    )
+    following = counted.following(charter)
+    assert following.order(193, OPERATOR, 1, Arranged(command(), encode(SMALLER))) == ""
+
+
+def test_an_upgrade_can_be_taken_back_until_it_counts_and_never_after() -> None:
+    counted = first_changes()
+    counted.order(1, OPERATOR, 0, Upgraded(command(), encode(NEWEST)))
+
+    assert counted.order(2, OPERATOR, 0, Upgraded(command("back"), encode(FIRST))) == ""
+    assert counted.charter(bytes(32)).catalogue == FIRST.digest
+
+    assert "no way back" in changes().order(1, OPERATOR, 0, Upgraded(command(), encode(FIRST)))
+
+
+def test_a_new_cluster_ends_an_epoch_after_a_few_entries() -> None:
+    counted = changes()
+    counted.order(1, OPERATOR, 0, Arranged(command(), encode(SMALLER)))
+
+    assert counted.boundary == 48
+
+
+# --- fleet and repairs ----------------------------------------------------------------------------
+
+
+def test_another_fleet_and_other_repairs_count_in_the_next_epoch() -> None:
+    counted = changes()
+    drain = Rule("drain", Risk.MEDIUM, Risk.HIGH, undo="none", proposable=True)
+    wider = msgspec.structs.replace(NEWEST, rules=(*NEWEST.rules, drain))
+
+    assert counted.order(1, OPERATOR, 0, Arranged(command(), encode(SMALLER))) == ""
+    assert counted.order(2, OPERATOR, 0, Upgraded(command(), encode(wider))) == ""
+    now = law(counted, counted.charter(bytes(32)))
+
+    assert (now.fleet, now.catalogue, now.rules) == (SMALLER, wider, DRILL_RULES)
+
+
+@pytest.mark.parametrize(
+    ("order", "why"),
+    [
+        (Arranged(command(), b"none"), "Expected `object`"),
+        (Arranged(command(), bytes(70_000)), "70000 bytes; 65536 are allowed"),
+        (
+            Arranged(command(), encode(msgspec.structs.replace(MANIFEST, service=()))),
+            "0 services are listed",
+        ),
+        (Upgraded(command(), encode(Catalogue(2, ()))), "an action is listed twice, or none is"),
+        (Upgraded(command(), encode(LATER)), "fold 99 is in force"),
+        (Dismissed(command(), GRACE), "no such operator"),
+        (Dismissed(command(), OPERATOR), "nobody dismisses himself"),
+    ],
+)
+def test_an_order_that_makes_no_sense_says_why_and_changes_nothing(order, why) -> None:
+    counted = changes()
+
+    assert counted.order(1, OPERATOR, 0, order).startswith(why)
+    assert counted.boundary is None
+
+
+def test_a_catalogue_whose_undo_is_missing_is_none() -> None:
+    alone = Catalogue(2, (Rule("roll-back", Risk.LOW, Risk.LOW, undo="deploy", proposable=True),))
+
+    with pytest.raises(Malformed, match="not listed"):
+        ordered_catalogue(encode(alone))
+
+
+# --- services that agents see ---------------------------------------------------------------------
+
+
+def test_a_service_joins_once_enough_agents_have_seen_it_and_is_only_watched() -> None:
+    counted = changes()
+
+    assert counted.order(1, AGENTS[0], 0, MAILER) == ""
+    assert counted.boundary is None
+    assert counted.order(2, AGENTS[0], 0, MAILER) == "this agent has said so"
+    assert counted.order(3, AGENTS[1], 0, MAILER) == ""
+    now = law(counted, counted.charter(bytes(32)))
+
+    spec = now.fleet.spec("mailer")
+    assert (spec.release, spec.aliases) == ("2.0", ("Mailer",))
+    assert now.mode(restart()) is Policy.AUTO
+    assert spec.mode("restart-service") is Policy.OBSERVE
+
+
+def test_a_service_joins_as_enough_agents_see_it_and_not_as_one_calls_it() -> None:
+    counted = changes()
+    hijacking = msgspec.structs.replace(MAILER, shown="payments")
+
+    counted.order(1, AGENTS[0], 0, hijacking)
+    counted.order(2, AGENTS[1], 0, MAILER)
+    assert counted.boundary is None
+    counted.order(3, AGENTS[2], 0, MAILER)
+
+    assert [spec.aliases for spec in counted.joining] == [("Mailer",)]
+
+
+def test_one_agent_alone_and_a_name_that_is_none_change_nothing() -> None:
+    counted = changes()
+
+    assert "no name for a service" in counted.order(
+        1, AGENTS[0], 0, Sighted(ServiceName("rm -rf /"))
+    )
+    assert counted.order(2, OPERATOR, 0, MAILER) == "its author has no authority for it"
+    counted.order(3, AGENTS[0], 0, MAILER)
+    assert counted.order(4, AGENTS[1], 0, Sighted(ServiceName("other"))) == ""
+    assert counted.boundary is None
+
+
+# --- people ---------------------------------------------------------------------------------------
+
+
+def test_an_operator_is_appointed_with_a_duty_and_dismissed_again() -> None:
+    court = Court()
+    assert court.say(OPERATOR, court.appointed(GRACE, Duty.ANSWER))[0].kind == "appointed"
+    charter = court.begin_epoch()
+
+    assert GRACE in charter.operators
+    assert not court.council.law.lets(GRACE, Duty.RESPOND)
+    assert court.council.law.lets(OPERATOR, Duty.GOVERN)
+
+    court.say(OPERATOR, Dismissed(court.command(), GRACE))
+    court.say(OPERATOR, Dismissed(court.command(), OTHER_OPERATOR))
+    assert set(court.begin_epoch().operators) == {OPERATOR}
+
+
+def test_a_process_that_speaks_for_people_has_a_key_and_no_vote() -> None:
+    court = Court()
+    court.say(OPERATOR, court.appointed(GRACE, None))
+    charter = court.begin_epoch()
+
+    assert GRACE in charter.author_keys()
+    assert GRACE not in charter.operators
+
+
+def test_a_repair_that_hundreds_of_services_may_notice_is_a_plan_like_any_other() -> None:
+    names = [ServiceName(f"service-{number}") for number in range(200)]
+    wide = msgspec.structs.replace(
+        MANIFEST,
+        service=(*MANIFEST.service, *(ServiceSpec(name, "http", "1") for name in names)),
+        call=(*MANIFEST.call, *(CallSpec(name, PAYMENTS) for name in names)),
+    )
+    restarted = restart()
+
+    proposed = plan(restarted.actions, restarted.hypothesis, wide, restarted.not_after_ms)
+
+    assert isinstance(proposed.blast_radius, Reach)
+    assert len(proposed.reached) + proposed.reached_unnamed > 200
+    assert proposed.reached[0] == PAYMENTS
+    assert objection_to(proposed, wide) == operation_sizes.objection_to(proposed) == ""

@@ -1,0 +1,48 @@
+"""Whose address people use: the service that no other one asks, not the first in the alphabet."""
+
+import pytest
+
+from engine.consensus.cluster.entry_points import entrances
+from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.core.types import ServiceName
+from engine.telemetry.adapters.synthetic_probe import entry_of
+
+
+def _fleet(*calls: tuple[str, str]) -> Manifest:
+    names = ("cron", "jobs", "mariadb", "php", "web")
+    return Manifest(
+        "site",
+        Objective("customers", 990, 1_000, 5_000),
+        tuple(ServiceSpec(ServiceName(it), "http", "1") for it in names),
+        tuple(CallSpec(caller, ServiceName(callee)) for caller, callee in calls),
+    )
+
+
+def test_users_ask_whom_nobody_else_asks_and_who_reaches_the_most() -> None:
+    assert entrances("abcd", [("d", "b"), ("b", "a"), ("c", "a")]) == ("d", "c")
+    assert entrances("ab", []) == ("a", "b")
+
+
+def test_a_site_that_calls_itself_by_its_front_is_still_entered_there() -> None:
+    assert entrances(["db", "php", "web"], [("web", "php"), ("php", "web"), ("php", "db")]) == (
+        "php",
+        "web",
+    )
+
+
+@pytest.mark.parametrize(
+    ("calls", "url", "entry"),
+    [
+        ([("web", "php"), ("php", "mariadb")], "", "web"),
+        ([("web", "php"), ("customers", "php")], "", "php"),
+        ([("web", "php"), ("customers", "php")], "http://localhost/shop", "web"),
+        ([("web", "php"), ("php", "mariadb")], "https://shop.example.com/", "web"),
+        ([], "http://127.0.0.1:80", "web"),
+    ],
+)
+def test_a_broken_promise_is_about_who_listens_there(
+    calls: list[tuple[str, str]], url: str, entry: str
+) -> None:
+    health = {"php": "tcp://127.0.0.1:9000", "web": "http://127.0.0.1:80/healthz"}
+
+    assert entry_of(_fleet(*calls), url, health) == entry

@@ -1,0 +1,47 @@
+"""What of a fleet stays as it is when a file of the engine's machine, or the end of a place, changes the rest."""
+
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_changes import with_places, without_place
+from engine.consensus.cluster.fleet_manifest import (
+    CallSpec,
+    Manifest,
+    Objective,
+    Permit,
+    ServiceSpec,
+    checked_fleet,
+)
+from engine.core.codec import encode
+
+HERE = ServiceSpec("front", "http", "1")
+AWAY = ServiceSpec("stock", "http", "1", place="db1")
+PERMIT = Permit("stock", "restart-service", 2, 60_000, 1)
+PROMISE = Objective("buying", 990, 1_000, 5_000, "stock")
+FLEET = Manifest(
+    "shop",
+    Objective("customers", 990, 1_000, 5_000, "stock"),
+    (HERE, AWAY),
+    (CallSpec("front", "stock"),),
+    promise=(PROMISE,),
+    permit=(PERMIT,),
+)
+
+
+def test_a_service_that_was_moved_stays_there_whatever_the_engines_file_says() -> None:
+    file = replace(FLEET, service=(HERE, replace(AWAY, place="", bound="units")), permit=())
+
+    assert with_places(file, FLEET) == FLEET
+
+
+def test_what_the_engines_file_does_not_know_stays_with_its_calls_and_permissions() -> None:
+    file = replace(FLEET, service=(HERE,), call=(), permit=())
+
+    assert with_places(file, FLEET) == FLEET
+
+
+def test_what_is_left_of_a_fleet_without_a_place_can_be_ordered() -> None:
+    left = without_place(FLEET, "db1")
+
+    assert checked_fleet(encode(left)) == left
+    assert left.service == (HERE,)
+    assert not left.permit

@@ -1,0 +1,141 @@
+"""Parts of a fleet change beside each other; who was overtaken is told what stands there now."""
+
+import itertools
+import random
+
+import msgspec
+import pytest
+
+from engine.consensus.cluster.fleet_edits import Edit, Edits, edited, edits_between, ordered_edits
+from engine.consensus.cluster.fleet_manifest import CallSpec, Objective, Permit, ServiceSpec
+from engine.core.codec import Malformed, encode
+from engine.core.types import Edited, Policy
+from tests.court import MANIFEST, OPERATOR, PAYMENTS, Court
+
+replace = msgspec.structs.replace
+PLACE = ("service", "payments", "may", "*")
+
+
+def with_spec(fleet, name, **changes):
+    return replace(
+        fleet,
+        service=tuple(replace(it, **changes) if it.name == name else it for it in fleet.service),
+    )
+
+
+def test_two_orders_of_the_same_moment_both_hold() -> None:
+    trusted = with_spec(MANIFEST, "payments", may={"*": Policy.AUTO})
+    renamed = with_spec(MANIFEST, "payments", aliases=("billing",))
+
+    first, second = edits_between(MANIFEST, trusted), edits_between(MANIFEST, renamed)
+    both = edited(edited(MANIFEST, first), second)
+
+    assert [it.at for it in first] == [PLACE]
+    assert both.spec("payments").may == {"*": Policy.AUTO}
+    assert both.spec("payments").aliases == ("billing",)
+
+
+def test_the_second_of_two_who_change_one_value_is_told_what_stands_there() -> None:
+    auto = with_spec(MANIFEST, "payments", may={"*": Policy.AUTO})
+    ask = with_spec(MANIFEST, "payments", may={"*": Policy.ASK})
+
+    with pytest.raises(Malformed, match='service payments may \\* is "auto" by now'):
+        edited(auto, edits_between(MANIFEST, ask))
+
+
+def test_any_fleet_becomes_any_other() -> None:
+    rng = random.Random(7)
+    fleets = [MANIFEST]
+    for step in range(40):
+        fleet = fleets[-1]
+        spec = rng.choice(fleet.service)
+        match rng.randrange(6):
+            case 0:
+                new = ServiceSpec(f"new-{step}", "http", "1")
+                fleet = replace(fleet, service=(*fleet.service, new))
+            case 1 if len(fleet.service) > 2:
+                fleet = replace(
+                    fleet,
+                    service=tuple(it for it in fleet.service if it != spec),
+                    call=tuple(it for it in fleet.call if it.callee != spec.name),
+                    objective=replace(fleet.objective, service=""),
+                    permit=(),
+                )
+            case 2:
+                fleet = with_spec(fleet, spec.name, release=str(step), job=bool(step % 2))
+            case 3:
+                call = CallSpec(f"caller-{step}", spec.name)
+                fleet = replace(fleet, call=(*fleet.call, call))
+            case 4:
+                fleet = replace(fleet, objective=replace(fleet.objective, service=spec.name))
+            case 5:
+                promise = Objective(f"page-{step}", 990, 1_000, 1_000)
+                permit = Permit(spec.name, "restart-service", 2, 60_000, 1)
+                fleet = replace(fleet, promise=(promise,), permit=(permit,))
+        fleets.append(fleet)
+
+    for before, after in itertools.pairwise(fleets):
+        assert edited(before, edits_between(before, after)) == after
+
+
+@pytest.mark.parametrize(
+    ("edit", "why"),
+    [
+        (Edit((), b"", b""), "a fleet has no such place"),
+        (Edit(("nonsense",), b"", b""), "a fleet has no such place"),
+        (Edit(("service", "gone", "release"), b"", encode("2")), "there is no gone any more"),
+        (Edit(("service", "payments", "nonsense"), b"", encode("2")), "no such place"),
+        (Edit(("service", "payments", "release", "x"), b"", encode("2")), "no such place"),
+        (Edit(("service", "new"), b"", b"\xc1"), "no value"),
+        (Edit(("service", "new"), b"", encode({"name": "rm -rf"})), "service new"),
+        (Edit(("earns_trust",), encode(False), encode("maybe")), "earns_trust"),
+    ],
+)
+def test_what_makes_no_sense_is_refused_with_its_place(edit, why) -> None:
+    with pytest.raises(Malformed, match=why):
+        edited(MANIFEST, [edit])
+
+
+def test_an_order_holds_some_changes_and_not_too_many() -> None:
+    edit = Edit(PLACE, b"", encode("auto"))
+
+    assert ordered_edits(encode(Edits((edit,)))).edits == (edit,)
+    with pytest.raises(Malformed, match="0 changes"):
+        ordered_edits(encode(Edits(())))
+    with pytest.raises(Malformed, match="bytes"):
+        ordered_edits(bytes(70_000))
+
+
+def test_a_fleet_says_which_format_can_read_it() -> None:
+    assert MANIFEST.format == 1
+    assert with_spec(MANIFEST, "payments", aliases=("billing",)).format == 2
+    assert with_spec(MANIFEST, "payments", job=True).format == 3
+    assert replace(MANIFEST, permit=(Permit(PAYMENTS, "restart-service", 1, 1, 1),)).format == 3
+
+
+def test_orders_that_were_given_at_the_same_moment_all_hold() -> None:
+    court = Court()
+    seen = court.council.manifest
+    names = [spec.name for spec in seen.service][:5]
+
+    for name in names:
+        wanted = with_spec(seen, name, may={"*": Policy.AUTO})
+        assert court.say(OPERATOR, court.edited(wanted))[0].kind == "edited"
+    late = court.edited(with_spec(seen, names[0], may={"*": Policy.ASK}))
+    assert 'is "auto" by now' in court.say(OPERATOR, late)[0].note
+    court.begin_epoch()
+
+    for name in names:
+        assert court.council.manifest.spec(name).may == {"*": Policy.AUTO}
+
+
+def test_who_brings_another_founding_fleet_along_is_refused() -> None:
+    court = Court()
+    wanted = replace(MANIFEST, earns_trust=True)
+    edits = Edits(
+        edits_between(MANIFEST, wanted), encode(with_spec(MANIFEST, "payments", job=True))
+    )
+
+    why = court.say(OPERATOR, Edited(court.command(), encode(edits)))[0].note
+
+    assert why == "not the fleet that this cluster was founded with"

@@ -1,0 +1,66 @@
+"""Names of a manifest: what is none is told with the one to write, which telemetry's spelling finds."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from engine.consensus.cluster.fleet_manifest import read_manifest
+from engine.core.codec import Malformed
+from engine.telemetry.service_names import ServiceNames
+
+FLEET = """
+name = "shop"
+[objective]
+subject = "{name}"
+availability_permille = 990
+latency_ms = 1000
+hold_ms = 5000
+[[service]]
+name = "{name}"
+kind = "http"
+release = "1"
+"""
+
+
+def written(folder: Path, name: str) -> Path:
+    path = folder / "fleet.toml"
+    path.write_text(FLEET.format(name=name))
+    return path
+
+
+@pytest.mark.parametrize(
+    ("name", "instead"),
+    [
+        ("OrderService", "order-service"),
+        ("shop.payments", "shop-payments"),
+        ("HTTPGateway", "http-gateway"),
+        ("S3Proxy", "s3-proxy"),
+        ("Köln Shop", "koln-shop"),
+        ("orders_", "orders"),
+    ],
+)
+def test_a_name_that_is_none_is_told_with_one_that_telemetry_finds(
+    tmp_path: Path, name: str, instead: str
+) -> None:
+    with pytest.raises(Malformed, match=re.escape(f"change the name {name!r} to {instead!r}: ")):
+        read_manifest(written(tmp_path, name))
+
+    (service,) = read_manifest(written(tmp_path, instead)).service
+    assert ServiceNames([service.name]).match(name) == instead
+
+
+def test_a_name_without_any_latin_letter_is_told_alone(tmp_path: Path) -> None:
+    with pytest.raises(
+        Malformed, match="change the name '注文': a name has up to 64 small letters"
+    ):
+        read_manifest(written(tmp_path, "注文"))
+
+
+def test_of_many_wrong_names_the_first_are_told(tmp_path: Path) -> None:
+    path = written(tmp_path, "web")
+    more = [f'[[service]]\nname = "Web{n}"\nkind = "http"\nrelease = "1"\n' for n in range(6)]
+    path.write_text(path.read_text() + "".join(more))
+
+    with pytest.raises(Malformed, match="'Web3' to 'web3' and 2 more: "):
+        read_manifest(path)

@@ -1,0 +1,238 @@
+"""Places, posts and invitations: whose key counts for what, and voices that are one."""
+
+import msgspec
+
+from engine.consensus.cluster.catalogues import RELEASED
+from engine.consensus.cluster.epoch_config import amendments_of, are_enough
+from engine.consensus.cluster.fleet_edits import Edits, edits_between
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.codec import encode
+from engine.core.types import (
+    Accepted,
+    Acted,
+    Alteration,
+    Altered,
+    Arranged,
+    AuthorId,
+    Corroborated,
+    Dismissed,
+    Doer,
+    Duty,
+    Edited,
+    Elapsed,
+    Enrolled,
+    Expired,
+    Invited,
+    Moved,
+    Opened,
+    OutcomeKind,
+    Post,
+    ServiceName,
+    Sighted,
+    Step,
+)
+from tests.court import (
+    AGENTS,
+    ANOMALY,
+    CHECKOUT,
+    DETECTION,
+    DIAGNOSIS,
+    MANIFEST,
+    OPERATOR,
+    PAYMENTS,
+    PREDICTION,
+    Court,
+    restart,
+)
+from tests.unit.consensus.state_machine.test_authority import ANA, AT_NORTH, NORTH, is_apart
+
+
+def ordered(court: Court, author: AuthorId, *operations) -> str:
+    """Have all ordered and their epoch begin; why the last one does not count."""
+    why = ""
+    for operation in operations:
+        why = court.say(author, operation)[0].note
+    if court.council.changes.boundary is not None:
+        court.begin_epoch()
+    return why
+
+
+# --- one place, one voice -------------------------------------------------------------------------
+
+
+def test_agents_on_one_machine_are_one_voice() -> None:
+    court = Court()
+    ordered(court, OPERATOR, *(Moved(court.command(), it, "cellar") for it in AGENTS[:2]))
+
+    court.say(AGENTS[0], Opened(CHECKOUT, (ANOMALY,)))
+    court.say(AGENTS[1], Corroborated(CHECKOUT, (ANOMALY,)))
+    assert court.status() is IncidentStatus.CLAIMED
+    court.say(AGENTS[2], Corroborated(CHECKOUT, (ANOMALY,)))
+
+    assert court.status() is IncidentStatus.OPEN
+
+
+def test_steps_end_by_voices_of_two_places() -> None:
+    court = Court()
+    ordered(court, OPERATOR, *(Moved(court.command(), it, "cellar") for it in AGENTS[:2]))
+    court.all_say(AGENTS[1:3], Opened(CHECKOUT, (ANOMALY,)))
+
+    assert not [it for it in court.elapse(Step.DIAGNOSE, *AGENTS[:2]) if it.note]
+    told = court.say(AGENTS[2], Elapsed(CHECKOUT, 1, Step.DIAGNOSE))
+
+    assert [it.note for it in told if it.note] == ["diagnose"]
+
+
+def test_who_stands_nowhere_in_particular_speaks_for_himself() -> None:
+    assert are_enough(AGENTS[:2], Court().genesis)
+    assert not are_enough((DETECTION, DETECTION), Court().genesis)
+
+
+# --- posts ----------------------------------------------------------------------------------------
+
+
+def test_hands_carry_out_what_is_at_their_place_and_nothing_else() -> None:
+    court = Court()
+    is_apart(court)
+    court.open()
+    court.decide(restart())
+    court.certify()
+    name = court.certificate_name
+
+    assert court.say(NORTH, Acted(name, 0, OutcomeKind.DONE))[0].kind == "acted"
+    assert court.status() is IncidentStatus.ACTED
+
+    elsewhere = Court()
+    is_apart(elsewhere)
+    elsewhere.open()
+    elsewhere.decide(restart("catalog"))
+    elsewhere.certify()
+    assert "not at the place" in elsewhere.ignored(
+        NORTH, Acted(elsewhere.certificate_name, 0, OutcomeKind.DONE)
+    )
+
+
+def test_hands_are_believed_at_their_place_and_agents_when_two_say_so() -> None:
+    court = Court()
+    is_apart(court)
+    here = Altered(PAYMENTS, Alteration.RESTARTED, Doer.PERSON, 7)
+    there = Altered(MANIFEST.service[0].name, Alteration.RELEASED, Doer.DEPLOYMENT, 8, "1", "2")
+
+    assert [it.kind for it in court.say(NORTH, here)] == ["altered", "alteration"]
+    assert [it.kind for it in court.say(DETECTION, there)] == ["altered"]
+    assert [it.kind for it in court.say(DIAGNOSIS, there)] == ["altered", "alteration"]
+    assert court.council.lives == {PAYMENTS: [here], there.service: [there]}
+    assert "known" in court.ignored(PREDICTION, there)
+
+
+def test_a_post_is_given_once_and_taken_back() -> None:
+    court = Court()
+    watcher = Enrolled(court.command(), NORTH, Post.WATCHER, *court.key_of(NORTH), "abroad")
+    ordered(court, OPERATOR, watcher)
+
+    assert amendments_of(court.genesis).places == {NORTH: "abroad"}
+    again = Enrolled(court.command(), NORTH, Post.HANDS, *court.key_of(NORTH, "other"))
+    assert "this name is somebody's" in court.say(OPERATOR, again)[0].note
+    ordered(court, OPERATOR, Dismissed(court.command(), NORTH))
+
+    assert NORTH not in court.genesis.author_keys()
+    assert amendments_of(court.genesis).places == {}
+
+
+# --- invitations ----------------------------------------------------------------------------------
+
+
+def test_a_one_time_key_puts_a_persons_own_in_its_place_and_is_worth_nothing_afterwards() -> None:
+    court = Court()
+    is_apart(court)
+    before = court.genesis.author_keys()[ANA]
+
+    own, held = court.key_of(ANA, "ana herself")
+    ordered(court, ANA, Accepted(ANA, own, held))
+
+    assert court.genesis.operators[ANA] == own != before
+    assert court.council.law.lets(ANA, Duty.RESPOND)
+    assert not court.council.law.lets(ANA, Duty.GOVERN)
+    assert ANA not in amendments_of(court.genesis).invitations
+
+
+def test_a_one_time_key_can_nothing_else() -> None:
+    court = Court()
+    is_apart(court)
+
+    assert "no authority" in court.ignored(ANA, Dismissed(court.command(), OPERATOR))
+    assert "no authority" in court.ignored(
+        ANA, Accepted(AuthorId("eve"), *court.key_of(AuthorId("eve")))
+    )
+
+
+def test_an_invitation_ends_when_two_clocks_say_so() -> None:
+    court = Court()
+    is_apart(court)
+
+    court.say(DETECTION, Expired(ANA))
+    assert court.council.changes.boundary is None
+    ordered(court, DIAGNOSIS, Expired(ANA))
+
+    assert ANA not in court.genesis.author_keys()
+    assert "nobody is invited" in court.say(PREDICTION, Expired(ANA))[0].note
+
+
+def test_an_invitation_that_is_withdrawn_before_it_is_used_is_over() -> None:
+    court = Court()
+    is_apart(court)
+    court.say(OPERATOR, Dismissed(court.command(), ANA))
+
+    why = court.say(ANA, Accepted(ANA, *court.key_of(ANA, "ana herself")))[0].note
+
+    assert "used, withdrawn or over" in why
+
+
+# --- formats --------------------------------------------------------------------------------------
+
+
+def test_an_older_format_takes_neither_new_orders_nor_a_fleet_that_its_agents_cannot_read() -> None:
+    court = Court()
+    court.council.changes.catalogue = RELEASED[2]
+    invited = Invited(court.command(), ANA, *court.key_of(ANA), Duty.ANSWER, 9)
+
+    def why(operation) -> str:
+        return court.council.changes.order(1, OPERATOR, 0, operation)
+
+    assert why(invited) == "this cluster is of format 2; upgrade it first"
+    assert why(Arranged(court.command(), encode(AT_NORTH))) == (
+        "this cluster is of format 2; upgrade it first"
+    )
+
+
+# --- orders and what agents see meanwhile ----------------------------------------------------------
+
+
+def test_nobody_changes_a_service_that_has_not_joined_yet() -> None:
+    court = Court()
+    for agent in AGENTS[:2]:
+        court.say(agent, Sighted(ServiceName("mailer")))
+    seen = court.council.changes.due.fleet_in(MANIFEST)
+    spec = msgspec.structs.replace(seen.spec("mailer"), may={})
+    wanted = msgspec.structs.replace(
+        seen, service=tuple(spec if it.name == "mailer" else it for it in seen.service)
+    )
+    edits = Edits(edits_between(seen, wanted), encode(MANIFEST))
+
+    why = court.say(OPERATOR, Edited(court.command(), encode(edits)))[0].note
+    court.begin_epoch()
+
+    assert "there is no mailer any more" in why
+    assert court.council.manifest.spec("mailer") is not None
+
+
+def test_a_guest_who_accepted_in_time_keeps_the_duty_that_he_was_invited_to() -> None:
+    court = Court()
+    is_apart(court)
+    court.say(ANA, Accepted(ANA, *court.key_of(ANA, "ana herself")))
+    court.say(DETECTION, Expired(ANA))
+    ordered(court, DIAGNOSIS, Expired(ANA))
+
+    assert court.council.law.lets(ANA, Duty.RESPOND)
+
+    assert not court.council.law.lets(ANA, Duty.GOVERN)

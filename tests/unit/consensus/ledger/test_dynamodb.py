@@ -1,0 +1,49 @@
+"""What the ledger's copy makes of DynamoDB's refusals: whose turn it is, and whether to wait."""
+
+import random
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from engine.consensus.ledger.dynamodb import Mirror
+from engine.consensus.ledger.sqlite import open_ledger
+from engine.core.clock import SystemClock
+from tests.court import Court
+from tests.unit.consensus.ledger.notary import Notary
+from tests.unit.core.aws.service import Refused, client_of
+
+
+class Table:
+    """An empty table that cancels each transaction for the ``reasons`` that its items have."""
+
+    def __init__(self, *reasons: str) -> None:
+        self._reasons = [{"Code": reason} for reason in reasons]
+
+    def GetItem(self, TableName: str, Key: dict[str, Any], ConsistentRead: bool) -> dict[str, Any]:  # noqa: N802, N803
+        return {}
+
+    def TransactWriteItems(self, TransactItems: list[dict[str, Any]]) -> dict[str, Any]:  # noqa: N802, N803
+        raise Refused("TransactionCanceledException", CancellationReasons=self._reasons)
+
+
+@pytest.mark.parametrize(
+    ("reasons", "asks_again_at_once"),
+    [
+        (("None", "ConditionalCheckFailed"), True),
+        (("None", "ThrottlingError"), False),
+        (("ProvisionedThroughputExceeded", "None"), False),
+        (("TransactionConflict", "None"), False),
+    ],
+)
+async def test_only_who_came_second_tries_again_at_once(
+    tmp_path: Path, reasons: tuple[str, ...], asks_again_at_once: bool
+) -> None:
+    ledger = open_ledger(Notary(Court(), tmp_path / "run").database())
+    client = client_of("dynamodb", Table(*reasons))
+    mirror = Mirror(client, "ledger", ledger, SystemClock(), random.Random(1))
+
+    assert await mirror.step() is asks_again_at_once
+
+    assert mirror.circuit.failures == (not asks_again_at_once)
+    assert any(reason in mirror.circuit.why for reason in reasons) is not asks_again_at_once

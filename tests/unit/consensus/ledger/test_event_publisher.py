@@ -1,0 +1,70 @@
+"""Events are told in the ledger's order, or can be put into it, whatever a stream refuses."""
+
+import random
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from engine.consensus.ledger.event_publisher import Happened, Telling
+from engine.consensus.ledger.sqlite import open_ledger
+from engine.core.clock import SystemClock
+from tests.court import Court, restart
+from tests.unit.consensus.ledger.notary import Notary
+from tests.unit.core.aws.service import clients_of
+
+
+class Kinesis:
+    """A shard that is full now and then: it takes what is small enough, in the midst of a request."""
+
+    def __init__(self) -> None:
+        self.requests: list[list[Happened]] = []
+        self.taken: list[Happened] = []
+        self._chance = random.Random(1)
+
+    def PutRecords(self, StreamName: str, Records: list[dict[str, Any]]) -> dict[str, Any]:  # noqa: N802, N803
+        answers: list[dict[str, str]] = []
+        events = [msgspec.json.decode(record["Data"], type=Happened) for record in Records]
+        self.requests.append(events)
+        for event in events:
+            if self._chance.random() < 0.3:
+                answers.append({"ErrorCode": "ProvisionedThroughputExceededException"})
+            else:
+                self.taken.append(event)
+                answers.append({"SequenceNumber": str(len(self.taken)), "ShardId": "shard-0"})
+        return {"Records": answers}
+
+
+async def test_what_a_stream_refused_comes_next_and_nothing_twice(tmp_path: Path) -> None:
+    court = Court()
+    court.run_to_acted(restart())
+    ledger = open_ledger(Notary(court, tmp_path / "run").database())
+    kinesis, cursor = Kinesis(), tmp_path / "cursor"
+    telling = Telling(
+        "events", "", clients_of(kinesis=kinesis), ledger, cursor, SystemClock(), random.Random(1)
+    )
+
+    for _ in range(20):
+        await telling.step()
+
+    first, *later = kinesis.requests
+    assert later, "nothing was refused"
+    for events in later:
+        assert events == [event for event in first if event in events]
+    assert len(kinesis.taken) == len(first)
+    assert kinesis.taken != first
+    assert sorted(kinesis.taken, key=lambda it: (it.sequence_number, it.place)) == first
+    assert cursor.read_text() == f"{ledger.head[0]}\n"
+
+
+async def test_a_cursor_that_cannot_be_written_does_not_stop_the_events(tmp_path: Path) -> None:
+    court = Court()
+    court.run_to_acted(restart())
+    ledger = open_ledger(Notary(court, tmp_path / "run").database())
+    clients, cursor = clients_of(kinesis=Kinesis()), tmp_path / "missing" / "cursor"
+    telling = Telling("events", "", clients, ledger, cursor, SystemClock(), random.Random(1))
+
+    for _ in range(20):
+        await telling.step()
+
+    assert telling.told == ledger.head[0]

@@ -1,0 +1,288 @@
+"""A fold begins where a quorum says that it may, and at the first entry where nobody does."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+from structlog.testing import capture_logs
+
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.ledger.snapshot import read_snapshot, snapshot_path, write_snapshot
+from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper, begin_from
+from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger, open_ledger
+from engine.core.codec import NO_DIGEST
+from engine.core.types import AgentId, Entry, Operation, Summed
+from engine.incidents.views.timelines import Story
+from tests.court import AGENTS, Court, restart
+from tests.unit.consensus.ledger.notary import Notary
+
+PERIOD = 16
+
+
+class Follower:
+    """One process that folds a ledger of its own."""
+
+    def __init__(self, court: Court, folder: Path) -> None:
+        folder.mkdir(exist_ok=True)
+        self.store = SqliteLedger(folder / "ledger.sqlite", court.council.constitutions[0])
+        self.replay = Replay(court.new_council())
+        self.story = Story(self.replay.council)
+        self.keeper = SnapshotKeeper(self.replay, self.store, self.story, period=PERIOD)
+        self.folded = 0
+        for entry in self.store.read_all(self.keeper.start()):
+            self._fold(entry)
+        self.keeper.settle()
+
+    def _fold(self, entry: Entry) -> None:
+        happenings = self.replay.apply(entry)
+        self.story.ordered(entry, happenings, entry.sequence_number)
+        self.keeper.folded(entry.sequence_number)
+        self.folded += 1
+
+    def take(self, entry: Entry) -> None:
+        self.store.append([entry], 0)
+        self._fold(entry)
+        self.keeper.settle()
+
+
+class Swarm:
+    """A log that grows, and whoever follows it."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.court = Court()
+        self.notary = Notary(self.court, folder / "notary")
+        self.entries: list[Entry] = []
+        self.one = self.follower()
+
+    def follower(self, name: str = "one") -> Follower:
+        return Follower(self.court, self.folder / name)
+
+    def order(self, *batch: bytes) -> None:
+        entry = self.notary.entry(len(self.entries) + 1, *batch)
+        self.entries.append(entry)
+        self.one.take(entry)
+
+    def say(self, agent: AgentId, operation: Operation) -> None:
+        self.order(self.court.sign(agent, operation)[1])
+
+    def go_on_to(self, number: int) -> None:
+        while len(self.entries) < number:
+            self.order()
+
+    def sum_up(self, *agents: AgentId) -> None:
+        """Have agents say what is due, as their processes do."""
+        for agent in agents:
+            summed = self.one.keeper.due(agent)
+            assert summed is not None
+            self.say(agent, summed)
+
+
+@pytest.fixture
+def swarm(tmp_path: Path) -> Swarm:
+    swarm = Swarm(tmp_path)
+    swarm.court.run_to_acted(restart())
+    for _, _, signed in swarm.court.log:
+        swarm.order(signed)
+    swarm.go_on_to(2 * PERIOD)
+    return swarm
+
+
+def test_a_start_folds_what_came_after_the_newest_proved_state(swarm: Swarm) -> None:
+    swarm.sum_up(*AGENTS[:4])
+    swarm.go_on_to(2 * PERIOD + 10)
+
+    again = swarm.follower()
+
+    assert (again.keeper.kept, again.folded) == (2 * PERIOD, 10)
+    assert again.replay.state() == swarm.one.replay.state()
+    assert again.story.state() == swarm.one.story.state()
+    assert {event.lane for event in again.story.news} == {"timeline", "ledger"}
+
+
+def test_a_quiet_log_is_quiet_again_once_a_quorum_has_spoken(swarm: Swarm) -> None:
+    swarm.sum_up(*AGENTS[:4])
+
+    assert [swarm.one.keeper.due(agent) for agent in AGENTS] == [None] * 5
+    assert len(swarm.entries) == 2 * PERIOD + 4
+
+
+def test_three_of_five_prove_nothing(swarm: Swarm) -> None:
+    swarm.sum_up(*AGENTS[:3])
+
+    assert swarm.one.keeper.kept == 0
+    assert swarm.one.keeper.due(AGENTS[0]) is None
+    assert swarm.one.keeper.due(AGENTS[4]) is not None
+    assert swarm.follower().folded == len(swarm.entries)
+
+
+def test_whoever_comes_to_another_state_than_a_quorum_keeps_none_and_says_so(swarm: Swarm) -> None:
+    with capture_logs() as said:
+        for agent in AGENTS[:4]:
+            swarm.say(agent, Summed(2 * PERIOD, NO_DIGEST))
+
+    assert [line["event"] for line in said] == ["state_differs_from_quorum"]
+    assert not snapshot_path(swarm.one.store.path).exists()
+
+
+def test_an_agent_that_was_away_says_nothing_of_what_others_have_left_behind(swarm: Swarm) -> None:
+    swarm.sum_up(*AGENTS[:4])
+    swarm.go_on_to(3 * PERIOD)
+    swarm.sum_up(*AGENTS[:4])
+
+    again = swarm.follower()
+
+    assert again.keeper.due(AGENTS[4]) is None
+
+
+def _harm(path: Path, how: str) -> None:
+    snapshot = read_snapshot(path)
+    assert snapshot is not None
+    match how:
+        case "torn":
+            path.write_bytes(path.read_bytes()[:-40])
+        case "garbage":
+            path.write_bytes(b"\xff" * 99)
+        case "few voices":
+            write_snapshot(path, type(snapshot)(snapshot.number, snapshot.state, snapshot.sums[:3]))
+        case "one voice four times":
+            sums = snapshot.sums[:1] * 4
+            write_snapshot(path, type(snapshot)(snapshot.number, snapshot.state, sums))
+        case "another number":
+            write_snapshot(path, type(snapshot)(PERIOD, snapshot.state, snapshot.sums))
+        case "another state":
+            state = snapshot.state[:99] + b"?" + snapshot.state[100:]
+            write_snapshot(path, type(snapshot)(snapshot.number, state, snapshot.sums))
+
+
+@pytest.mark.parametrize(
+    "how",
+    ["torn", "garbage", "few voices", "one voice four times", "another number", "another state"],
+)
+def test_a_harmed_snapshot_costs_a_whole_replay_and_a_word(swarm: Swarm, how: str) -> None:
+    swarm.sum_up(*AGENTS[:4])
+    _harm(snapshot_path(swarm.one.store.path), how)
+
+    with capture_logs() as said:
+        again = swarm.follower()
+
+    assert again.folded == len(swarm.entries)
+    assert again.replay.state() == swarm.one.replay.state()
+    assert said[0]["event"] == "snapshot_not_used"
+    assert "the whole ledger is folded" in said[0]["remedy"]
+    # What the log proves is written anew at once.
+    assert again.keeper.kept == 2 * PERIOD
+
+
+def test_a_snapshot_of_another_shape_is_not_used(
+    swarm: Swarm, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    swarm.sum_up(*AGENTS[:4])
+    monkeypatch.setattr("engine.consensus.ledger.replay.SHAPE", 99)
+
+    again = swarm.follower()
+
+    assert again.folded == len(swarm.entries)
+    assert list(again.story.ledger()) == list(swarm.one.story.ledger())
+
+
+def test_a_snapshot_that_is_ahead_of_its_ledger_is_not_used(swarm: Swarm) -> None:
+    swarm.sum_up(*AGENTS[:4])
+    other = swarm.folder / "other"
+    other.mkdir()
+    shutil.copy(snapshot_path(swarm.one.store.path), other)
+
+    assert swarm.follower("other").folded == 0
+
+
+def test_a_ledger_can_begin_with_what_a_quorum_signed(swarm: Swarm) -> None:
+    swarm.sum_up(*AGENTS[:4])
+    swarm.go_on_to(2 * PERIOD + 10)
+    source, founding = swarm.one.store.path, swarm.court.genesis
+    (swarm.folder / "new").mkdir()
+    store = SqliteLedger(swarm.folder / "new" / "ledger.sqlite", founding)
+
+    begin_from(source, store, [founding])
+    store.append(swarm.entries[2 * PERIOD :], 0)
+    store.close()
+    again = open_ledger(swarm.folder / "new" / "ledger.sqlite")
+    replay = Replay(swarm.court.new_council())
+    following = list(again.read_all(SnapshotKeeper(replay, again, period=PERIOD).start()))
+    for entry in following:
+        replay.apply(entry)
+
+    assert following == swarm.entries[2 * PERIOD :]
+    assert again.head == swarm.one.store.head
+    assert replay.state() == swarm.one.replay.state()
+
+
+@pytest.mark.parametrize("how", ["few voices", "another state", "torn", "another cluster's"])
+def test_nobody_begins_with_what_no_quorum_of_his_cluster_signed(swarm: Swarm, how: str) -> None:
+    swarm.sum_up(*AGENTS[:4])
+    source, founding = swarm.one.store.path, swarm.court.genesis
+    if how == "another cluster's":
+        founding = Court(name="other").genesis
+    else:
+        _harm(snapshot_path(source), how)
+    store = SqliteLedger(swarm.folder / "new.sqlite", founding)
+
+    with capture_logs() as said:
+        begin_from(source, store, [founding])
+
+    assert store.head[0] == 0
+    assert [line["event"] for line in said] == ["snapshot_not_used"]
+
+
+def test_a_ledger_that_begins_later_is_of_no_use_without_its_snapshot(swarm: Swarm) -> None:
+    swarm.sum_up(*AGENTS[:4])
+    store = SqliteLedger(swarm.folder / "ledger.sqlite", swarm.court.genesis)
+    begin_from(swarm.one.store.path, store, [swarm.court.genesis])
+    snapshot_path(store.path).unlink()
+
+    with pytest.raises(LedgerDamaged, match="have to be moved away together"):
+        SnapshotKeeper(Replay(swarm.court.new_council()), store, period=PERIOD).start()
+
+
+def test_what_lies_below_a_snapshot_moves_to_archives(
+    swarm: Swarm, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("engine.consensus.ledger.archives.AT_ONCE", PERIOD // 2)
+    swarm.sum_up(*AGENTS[:4])
+    swarm.order()
+
+    archive = swarm.one.store.path.with_suffix(".archive")
+    assert len(list(archive.iterdir())) == 2
+    assert list(swarm.one.store.read_all()) == swarm.entries
+    assert swarm.follower().folded == 5
+
+
+def test_a_full_disk_keeps_nobody_from_going_on(
+    swarm: Swarm, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def full(*_: object) -> None:
+        raise OSError(28, "No space left on device")
+
+    with monkeypatch.context() as while_full, capture_logs() as said:
+        while_full.setattr("engine.consensus.ledger.snapshot_keeper.write_snapshot", full)
+        swarm.sum_up(*AGENTS[:4])
+        swarm.go_on_to(3 * PERIOD)
+    assert [line["event"] for line in said] == ["snapshot_not_kept"]
+    assert swarm.one.keeper.kept == 0
+
+    swarm.sum_up(*AGENTS[:4])
+    assert swarm.one.keeper.kept == 3 * PERIOD
+
+
+def test_no_snapshot_is_written_before_the_ledger_has_its_entries(swarm: Swarm) -> None:
+    fold, behind = swarm.follower("two"), [*swarm.entries]
+    swarm.sum_up(*AGENTS[:4])
+    for entry in swarm.entries:
+        fold.replay.apply(entry)
+        fold.keeper.folded(entry.sequence_number)
+
+    fold.keeper.settle()
+    assert fold.keeper.kept == 0
+
+    fold.store.append(behind, 0)
+    fold.keeper.settle()
+    assert fold.keeper.kept == 2 * PERIOD

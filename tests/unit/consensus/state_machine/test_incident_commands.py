@@ -1,0 +1,215 @@
+"""What people say beside their word on a plan: looked after, ended by hand, planned work."""
+
+import msgspec
+
+from engine.consensus.cluster.fleet_manifest import ServiceSpec
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.codec import encode
+from engine.core.types import (
+    Acknowledged,
+    Arranged,
+    AuthorId,
+    CommandId,
+    Diagnosed,
+    Duty,
+    Elapsed,
+    Ended,
+    Ending,
+    FaultKind,
+    Hypothesis,
+    IncidentKey,
+    Lapsed,
+    Opened,
+    Paused,
+    Policy,
+    Proposed,
+    Remarked,
+    Resumed,
+    ServiceName,
+    Step,
+)
+from tests.court import (
+    AGENTS,
+    ANOMALY,
+    CHECKOUT,
+    DETECTION,
+    DIAGNOSIS,
+    MANIFEST,
+    OPERATOR,
+    PAYMENTS,
+    PREDICTION,
+    RESOLUTION,
+    Court,
+    restart,
+)
+
+PAUSE = CommandId("pause")
+TELLER = AuthorId("teller")
+
+
+def test_an_acknowledgement_lapses_once_enough_clocks_say_so() -> None:
+    court = Court()
+    court.open()
+    court.say(OPERATOR, Acknowledged(CommandId("mine"), CHECKOUT, 9_000))
+
+    court.say(AGENTS[0], Lapsed(OPERATOR, CommandId("mine")))
+    assert court.incident.acknowledged is not None
+    happenings = court.say(AGENTS[1], Lapsed(OPERATOR, CommandId("mine")))
+
+    assert court.incident.acknowledged is None
+    assert happenings[-1].note == "nobody ended it in that time"
+
+
+def test_an_incident_that_people_end_is_ended_by_them_and_not_recovered() -> None:
+    court = Court()
+    court.open()
+    version = court.incident.version
+
+    court.say(OPERATOR, Ended(CommandId("end"), CHECKOUT, version, Ending.FALSE_ALARM))
+
+    assert court.status() is IncidentStatus.ENDED
+    assert court.council.memory[-1].status is IncidentStatus.ENDED
+
+
+def test_nobody_ends_an_incident_while_an_action_is_under_way() -> None:
+    court = Court()
+    court.open()
+    court.decide(restart())
+
+    why = court.ignored(
+        OPERATOR, Ended(CommandId("end"), CHECKOUT, court.incident.version, Ending.MENDED)
+    )
+
+    assert why == "an action is under way"
+
+
+def test_who_speaks_for_people_may_acknowledge_and_note_and_nothing_else() -> None:
+    court = Court()
+    court.say(OPERATOR, court.appointed(TELLER, None))
+    court.begin_epoch()
+    court.open()
+
+    said = Acknowledged(CommandId("a"), CHECKOUT, 9_000, "ada", "slack")
+    assert court.say(TELLER, said)[0].kind == "acknowledged"
+    noted = Remarked(CommandId("b"), CHECKOUT, "disk is full", "ada", "slack")
+    assert court.say(TELLER, noted)[0].kind == "remarked"
+    ended = Ended(CommandId("c"), CHECKOUT, court.incident.version, Ending.MENDED)
+    assert court.ignored(TELLER, ended) == "its author has no authority for it"
+
+
+def test_an_operator_orders_what_his_duty_lets_him() -> None:
+    court = Court()
+    court.say(OPERATOR, court.appointed(TELLER, Duty.ANSWER))
+    court.begin_epoch()
+
+    assert court.ignored(TELLER, Paused(PAUSE, (PAYMENTS,), 9)) == (
+        "it takes another duty than this operator has"
+    )
+
+
+# --- planned work ---------------------------------------------------------------------------------
+
+
+def test_no_incident_is_opened_about_a_service_that_people_work_on() -> None:
+    court = Court()
+    court.say(OPERATOR, Paused(PAUSE, (PAYMENTS,), 9_000, "new disks"))
+
+    opened = Opened(IncidentKey("shop/payments#1"), (ANOMALY,))
+
+    assert court.ignored(DETECTION, opened) == "people work on it"
+    court.say(OPERATOR, Resumed(CommandId("done"), (PAYMENTS,)))
+    assert court.say(DETECTION, opened)[0].kind == "opened"
+
+
+def test_an_incident_that_is_put_down_to_planned_work_waits_for_people() -> None:
+    court = Court()
+    court.open()
+    suspect = Hypothesis(PAYMENTS, FaultKind.CRASH, 900)
+    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (suspect,)))
+    court.say(OPERATOR, Paused(PAUSE, (PAYMENTS,), 9_000))
+
+    assert court.ignored(RESOLUTION, Proposed(CHECKOUT, 1, restart())) == (
+        "people work on a service that it acts on"
+    )
+    assert court.ignored(PREDICTION, Elapsed(CHECKOUT, 1, Step.PLAN)) == (
+        "people work on it: it waits for them"
+    )
+
+
+def test_a_plan_that_was_carried_before_the_work_began_is_decided_after_it() -> None:
+    court = Court()
+    court.open()
+    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),)))
+    court.propose(restart())
+    court.say(OPERATOR, Paused(PAUSE, (PAYMENTS,), 9_000))
+    court.accept(*AGENTS[:4])
+    assert court.status() is IncidentStatus.PROPOSED
+
+    court.say(OPERATOR, Resumed(CommandId("done"), (PAYMENTS,)))
+
+    assert court.status() is IncidentStatus.DECIDED
+
+
+def test_planned_work_ends_by_itself_once_enough_clocks_say_so() -> None:
+    court = Court()
+    court.say(OPERATOR, Paused(PAUSE, (PAYMENTS, ServiceName("cart")), 9_000))
+
+    court.say(AGENTS[0], Lapsed(OPERATOR, PAUSE))
+    assert set(court.council.planned) == {"payments", "cart"}
+    happenings = court.say(AGENTS[1], Lapsed(OPERATOR, PAUSE))
+
+    assert not court.council.planned
+    assert happenings[-1].note == "payments, cart: the planned time is over"
+
+
+def test_only_services_of_the_fleet_are_paused() -> None:
+    assert Court().ignored(OPERATOR, Paused(PAUSE, (ServiceName("nobody"),), 9)) == (
+        "no service of the fleet: nobody"
+    )
+
+
+# --- trust ----------------------------------------------------------------------------------------
+
+
+def test_a_service_is_asked_about_where_the_policy_alone_would_act() -> None:
+    court = Court()
+    services = tuple(
+        msgspec.structs.replace(spec, may={"restart-service": Policy.ASK})
+        if spec.name == PAYMENTS
+        else spec
+        for spec in MANIFEST.service
+    )
+    fleet = msgspec.structs.replace(MANIFEST, service=services)
+    court.say(OPERATOR, Arranged(CommandId("trust"), encode(fleet)))
+    court.begin_epoch()
+    court.open()
+
+    court.decide(restart())
+
+    assert court.status() is IncidentStatus.AWAITING_APPROVAL
+
+
+def test_what_helped_is_remembered_of_a_closed_incident() -> None:
+    court = Court()
+    court.run_to_acted(restart())
+    court.recover()
+
+    (remembered,) = court.council.memory
+    assert remembered.status is IncidentStatus.RECOVERED
+    assert remembered.repairs == ((PAYMENTS, "restart-service", True),)
+    assert court.council.records["payments restart-service"].helped == 1
+
+
+def test_an_incident_about_a_service_that_leaves_the_fleet_goes_to_people() -> None:
+    court = Court()
+    mailer = ServiceSpec(ServiceName("mailer"), "http", "1")
+    wider = msgspec.structs.replace(MANIFEST, service=(*MANIFEST.service, mailer))
+    court.say(OPERATOR, Arranged(CommandId("wider"), encode(wider)))
+    court.begin_epoch()
+    key = IncidentKey("shop/mailer#1")
+    court.all_say((DETECTION, DIAGNOSIS), Opened(key, (ANOMALY,)))
+    court.say(OPERATOR, Arranged(CommandId("back"), encode(MANIFEST)))
+
+    court.begin_epoch()
+
+    assert court.council.incidents[key].status is IncidentStatus.HANDED_OVER

@@ -1,0 +1,154 @@
+"""Trust that is earned: only observed, then asked the first time, then alone."""
+
+import msgspec
+
+from engine.consensus.cluster.catalogues import FIRST
+from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
+from engine.consensus.cluster.trust import ENOUGH, missing
+from engine.consensus.state_machine import IncidentStatus
+from engine.consensus.state_machine.incident_history import newest_results
+from engine.core.codec import encode
+from engine.core.types import Arranged, IncidentKey, Opened, Policy
+from tests.court import (
+    AGENTS,
+    ANOMALY,
+    CHECKOUT,
+    DETECTION,
+    MANIFEST,
+    OPERATOR,
+    PAYMENTS,
+    PREDICTION,
+    Court,
+    restart,
+)
+
+OBSERVE = Rules(automation=Automation(Policy.OBSERVE, Policy.OBSERVE, Policy.OBSERVE))
+EARNING = msgspec.structs.replace(MANIFEST, earns_trust=True)
+
+
+def trusting(mode: Policy) -> bytes:
+    """The fleet in which people said ``mode`` of payments."""
+    services = tuple(
+        msgspec.structs.replace(it, may={"*": mode} if it.name == PAYMENTS else {})
+        for it in EARNING.service
+    )
+    return encode(msgspec.structs.replace(EARNING, service=services))
+
+
+def earning(rules: Rules, mode: Policy | None = None) -> Court:
+    """A court whose fleet earns its trust."""
+    court = Court(rules)
+    fleet = encode(EARNING) if mode is None else trusting(mode)
+    court.say(OPERATOR, Arranged(court.command(), fleet))
+    court.begin_epoch()
+    return court
+
+
+def observed() -> Court:
+    court = earning(OBSERVE)
+    court.open()
+    court.propose(restart())
+    court.accept(*AGENTS[:3])
+    return court
+
+
+def test_what_ends_while_it_is_only_observed_is_no_recovery_of_the_swarms() -> None:
+    court = observed()
+    assert court.status() is IncidentStatus.OBSERVED
+    assert not court.status().is_automatic
+
+    court.recover()
+
+    assert court.status() is IncidentStatus.UNAIDED
+    assert not court.council.records
+
+
+def test_the_first_format_goes_on_to_hand_over() -> None:
+    court = Court(OBSERVE)
+    court.genesis = msgspec.structs.replace(
+        court.genesis, catalogue=FIRST.digest, manifest=MANIFEST.digest_in(1)
+    )
+    court.council = court.new_council()
+    court.open()
+    court.propose(restart())
+
+    court.accept(*AGENTS[:2])
+    happenings = court.assess(AGENTS[2])
+
+    assert court.status() is IncidentStatus.HANDED_OVER
+    assert happenings[-1].note == "policy is observe"
+
+
+def test_an_incident_that_is_only_observed_is_asked_about_once_people_allow_that() -> None:
+    court = observed()
+    court.say(OPERATOR, Arranged(court.command(), trusting(Policy.ASK)))
+
+    court.begin_epoch()
+    assert (court.status(), court.attempt.number) == (IncidentStatus.OPEN, 2)
+    court.propose(restart())
+    court.accept(*AGENTS[:3])
+
+    assert court.status() is IncidentStatus.AWAITING_APPROVAL
+
+
+def test_another_service_that_is_trusted_changes_nothing_for_this_one() -> None:
+    court = observed()
+    other = encode(
+        msgspec.structs.replace(
+            EARNING,
+            service=tuple(
+                msgspec.structs.replace(it, may={} if it.name == PAYMENTS else {"*": Policy.ASK})
+                for it in EARNING.service
+            ),
+        )
+    )
+    court.say(OPERATOR, Arranged(court.command(), other))
+
+    court.begin_epoch()
+
+    assert court.status() is IncidentStatus.OBSERVED
+
+
+def test_the_first_of_its_kind_asks_and_what_has_helped_is_done_alone() -> None:
+    court = earning(DRILL_RULES)
+    court.open()
+    court.propose(restart())
+    court.accept(*AGENTS[:3])
+    assert court.status() is IncidentStatus.AWAITING_APPROVAL
+    court.approve()
+    court.certify()
+    court.act()
+    court.recover()
+    assert court.status() is IncidentStatus.RECOVERED
+
+    assert court.council.mode(restart()) is Policy.AUTO
+    assert court.council.mode(restart("catalog")) is Policy.ASK
+
+
+def test_what_people_said_of_a_fleet_that_earns_nothing_counts_as_it_is() -> None:
+    court = Court()
+
+    assert court.council.mode(restart()) is Policy.AUTO
+
+
+def test_trust_takes_as_many_repairs_on_end_that_helped() -> None:
+    name = "restart-service"
+    key = f"{PAYMENTS} {name}"
+
+    assert "yet; 3 must have helped" in missing({}, PAYMENTS, name)
+    assert "helped once" in missing({key: (True,)}, PAYMENTS, name)
+    assert "2 of the last 3" in missing({key: (False, True, True)}, PAYMENTS, "*")
+    assert not missing({key: (True,) * ENOUGH}, PAYMENTS, "*")
+    assert missing({key: (True,) * ENOUGH}, PAYMENTS, "roll-back")
+    assert missing({key: (True,) * ENOUGH, f"{PAYMENTS} roll-back": (True,)}, PAYMENTS, "*")
+
+
+def test_the_newest_results_are_what_the_council_remembers() -> None:
+    court = Court()
+    court.run_to_acted(restart())
+    court.recover()
+    key = IncidentKey("shop/checkout#2")
+    court.all_say((DETECTION, PREDICTION), Opened(key, (ANOMALY,)))
+
+    assert CHECKOUT in court.council.incidents
+    assert newest_results(court.council.memory, 3) == {"payments restart-service": (True,)}

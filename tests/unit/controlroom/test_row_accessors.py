@@ -1,0 +1,187 @@
+"""Meaning does not hang on words: each text reworded, and what older engines say with words alone."""
+
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from controlroom.console.draw.timeline import mark_of
+from controlroom.shared import drills
+from controlroom.shared import row_accessors as meaning
+from controlroom.shared.command_signing import Hand
+from controlroom.shared.recording_player import LinkLike
+from controlroom.window.captions import cues
+from controlroom.window.scene.incident_timing import episode
+from controlroom.window.timeline import Mark
+from engine.core.types import Digest
+from engine.remediation.actuator.socket_reply import read_answer, refusal
+from engine.stream.commands import Operator
+from engine.stream.connection import LinkEvent
+from engine.stream.state import DeployRow, DrillRow, Health, ScreenState, TimelineEntry
+from engine.stream.wire import Reply
+from tests.court import OPERATOR, signer_of
+from tests.story import calm, story
+
+LIAR = "detection-1"
+
+
+def entry(kind: str, text: str, outcome: str = "", *about: str) -> TimelineEntry:
+    return TimelineEntry(1, 1, kind, "diagnosis-1", text, outcome, about)
+
+
+def environment(drift: str, *, drifted: bool | None) -> DeployRow:
+    return DeployRow(
+        "dev", "", Health.OK, "done", False, 1, "", 0, 1, "", False, "", "", 0, drift,
+        drifted=drifted,
+    )  # fmt: skip
+
+
+def judged(*, reworded: bool) -> ScreenState:
+    """A state in which one agent is convicted, by its column or in an older engine's words alone."""
+    state = calm()
+    if not reworded:
+        return replace(state, notices=(f"{LIAR} is convicted",))
+    agents = {name: replace(row, convicted=name == LIAR) for name, row in state.agents.items()}
+    return replace(state, agents=agents, notices=(f"proof against {LIAR}", "nobody is convicted"))
+
+
+@pytest.mark.parametrize("reworded", [True, False])
+def test_a_convicted_agent_is_known_whatever_the_notice_says(reworded: bool) -> None:
+    assert meaning.convicted(judged(reworded=reworded)) == (LIAR,)
+
+
+@pytest.mark.parametrize(
+    ("said", "verdict"),
+    [
+        (entry("assessed", "yes, 0.93", "accept"), "accept"),
+        (entry("assessed", "accepting this would be wrong", "reject"), "reject"),
+        (entry("assessed", "accept 0.93: payments liveness +4.2"), "accept"),
+        (entry("noted", "accept it, please"), ""),
+    ],
+)
+def test_a_vote_is_counted_whatever_it_says(said: TimelineEntry, verdict: str) -> None:
+    assert meaning.verdict_of(said) == verdict
+    assert meaning.accepts(said) == (verdict == "accept")
+
+
+def test_a_vote_is_drawn_whatever_it_says() -> None:
+    assert mark_of(entry("assessed", "no", "accept")) == mark_of(entry("assessed", "accept 0.9"))
+
+
+@pytest.mark.parametrize(
+    ("said", "well"),
+    [
+        (entry("closed", "all is back to habit", "recovered"), True),
+        (entry("closed", "recovered", "handed over"), False),
+        (entry("closed", "subsided"), True),
+    ],
+)
+def test_an_end_is_good_whatever_it_says(said: TimelineEntry, well: bool) -> None:
+    (cue,) = cues([Mark(0.0, said, "shop/checkout#1")])
+
+    assert (cue.caption.title == "It is over") == well
+
+
+@pytest.mark.parametrize(
+    "said",
+    [
+        entry("convicted", "two tales are signed", "", LIAR),
+        entry("convicted", f"{LIAR}: equivocation"),
+    ],
+)
+def test_a_caption_names_the_convicted_agent_whatever_the_entry_says(said: TimelineEntry) -> None:
+    (cue,) = cues([Mark(0.0, said, "")])
+
+    assert cue.caption.title == f"{LIAR} lied, and it is proven"
+
+
+@pytest.mark.parametrize(
+    ("said", "concerned"),
+    [
+        (entry("opened", "it does not answer", "", "payments"), True),
+        (entry("opened", "not payments but orders", "", "orders"), False),
+        (entry("noted", "I look at payments"), True),
+    ],
+)
+def test_an_entry_is_about_a_service_whatever_it_says(said: TimelineEntry, concerned: bool) -> None:
+    assert meaning.concerns(said, "payments") == concerned
+
+
+def test_suspect_and_target_are_known_whatever_cause_and_plan_say() -> None:
+    state = next(it for it in story() if it.incident is not None and it.incident.plan)
+    assert state.incident is not None
+    reworded = replace(
+        state.incident,
+        hypotheses=("a crash of orders",),
+        plan="start orders anew",
+        suspect="payments",
+        target="payments",
+    )
+
+    for row in (state.incident, reworded):
+        seen = episode(0.0, replace(state, incident=row))
+        assert seen is not None
+        assert (seen.service, seen.target) == ("payments", "payments")
+
+
+@pytest.mark.parametrize(
+    ("row", "good"),
+    [
+        (DrillRow(False, last="✖ is only a glyph", passed=True), True),
+        (DrillRow(False, last="it was not mended", passed=False), False),
+        (DrillRow(False, last="✖ FAILED  kill-payments"), False),
+        (DrillRow(False, last="✓ passed  kill-payments"), True),
+    ],
+)
+def test_a_drill_is_good_news_whatever_its_line_says(row: DrillRow, good: bool) -> None:
+    assert drills.news(calm(), replace(calm(), drill=row)) == drills.News(row.last, good)
+
+
+@pytest.mark.parametrize(
+    ("row", "drifted"),
+    [
+        (environment("nothing", drifted=False), False),
+        (environment("none", drifted=True), True),
+        (environment("Api", drifted=None), True),
+        (environment("not looked at", drifted=None), False),
+    ],
+)
+def test_drift_is_seen_whatever_it_is_called(row: DeployRow, drifted: bool) -> None:
+    assert meaning.has_drifted(row) == drifted
+
+
+class Desk:
+    """A place whose operator can sign."""
+
+    def operator(self) -> Operator:
+        return Operator(OPERATOR, signer_of(OPERATOR), Digest(bytes(32)), 0)
+
+    def link(self, on_event: Callable[[LinkEvent], None]) -> LinkLike:
+        raise NotImplementedError
+
+
+@pytest.mark.parametrize("what", ["drill", "the drill", "deploy dev", "note"])
+def test_what_goes_into_the_log_is_told_whatever_the_order_is_called(what: str) -> None:
+    hand = Hand(Desk(), lambda: 1)
+    rehearsal = hand.sign(what, lambda by, now_ms: by.drill("quiet", 1, now_ms), 1)
+    logged = hand.sign(what, lambda by, now_ms: by.freeze(now_ms), 1)
+
+    assert hand.told(Reply(rehearsal.id, True)) == (f"{what} is on its way", True)
+    assert hand.told(Reply(logged.id, True)) == (f"{what} is on its way into the log", True)
+
+
+@pytest.mark.parametrize("why", ["frozen by somebody else", "", "not refused"])
+def test_a_refusal_is_read_as_one_whatever_its_reason(why: str) -> None:
+    assert read_answer(refusal(why)).refused
+
+
+@pytest.mark.parametrize("line", ["frozen", "thawed", "{}", '{"generation":1}', "not refused"])
+def test_what_is_granted_is_no_refusal(line: str) -> None:
+    answer = read_answer(line)
+
+    assert (answer.words, answer.refused) == (line, False)
+
+
+def test_who_ends_before_he_answers_has_not_answered() -> None:
+    with pytest.raises(ConnectionError):
+        read_answer("")

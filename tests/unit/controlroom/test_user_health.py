@@ -1,0 +1,199 @@
+"""A fleet of one's own has no probe that counts: every screen shows what its promise says."""
+
+from collections.abc import Iterable
+from datetime import UTC
+
+import pytest
+from msgspec.structs import replace
+
+from controlroom.console.draw.fleet import fleet_lines
+from controlroom.console.draw.incident import top_line
+from controlroom.console.draw.slo import slo_lines
+from controlroom.console.plain_text import lines
+from controlroom.shared.store import Store
+from controlroom.shared.user_health import served
+from controlroom.window.cards import Text, incident_card
+from engine.core.types import AgentId, ServiceName, Tried
+from engine.incidents.views import Projection
+from engine.stream.connection import Connected, Received
+from engine.stream.state import Health, IncidentRow, ScreenState
+from engine.stream.wire import Snapshot
+from engine.telemetry.samples import LinkSeen
+from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.source_register import SourceRegister
+from tests.court import AGENTS, MANIFEST, Court
+
+NOW_MS = 1_800_000_000_000
+GATEWAY = ServiceName("gateway")
+
+
+def after(*answers: tuple[int, int], tried: Iterable[Tried] = ()) -> ScreenState:
+    """What is shown of a fleet whose page was asked once a minute: errors and milliseconds of each answer.
+
+    Since then some agents have ``tried`` it, too.
+    """
+    register = SourceRegister()
+    register.add("promise to users")
+    manifest = replace(MANIFEST, call=tuple(it for it in MANIFEST.call if MANIFEST.spec(it.caller)))
+    window = SlidingWindow(manifest, awaits_all=False)
+    projection = Projection(Court().council, window, register=register)
+    state = projection.state(NOW_MS)
+    errors = busy_ms = 0
+    for number, (failed, took_ms) in enumerate(answers, 1):
+        errors, busy_ms = errors + failed, busy_ms + took_ms
+        at_ms = NOW_MS + 60_000 * number
+        window.add(LinkSeen(at_ms, USERS, GATEWAY, number, errors, 0, busy_ms))
+        state = projection.state(at_ms + 30_000)
+    for it in tried:
+        projection.tried(it)
+        state = projection.state(it.at_ms + 1_000)
+    return state
+
+
+def shown(state: ScreenState) -> tuple[str, str, str, str, str]:
+    """The row of users, the panel below it, the status line, plain output and the window."""
+    store = Store()
+    store.take(Connected("ws://127.0.0.1:1"))
+    store.take(Received(Snapshot(1, 1, state), 0))
+    row = next(line.text for line in fleet_lines(state, 48)[1] if line.text.startswith("users"))
+    panel = " ".join(line.text for line in slo_lines(state, 46, 8, UTC))
+    card = " ".join(
+        span.text for it in incident_card(state).rows if isinstance(it, Text) for span in it.spans
+    )
+    plain = "\n".join(it for it in lines(ScreenState(), state, UTC) if "  users " in it)
+    return row, panel, top_line(store, 0, 200, UTC).text, plain, card
+
+
+@pytest.mark.parametrize(
+    ("answers", "health", "said"),
+    [
+        ([(0, 80)], "● ok", "found well since 08:01:00"),
+        ([(0, 80)] * 6, "● ok", "found well since 08:01:00"),
+        ([(0, 80), (0, 80), (1, 20)], "✖ broken", "failing since 08:02:59"),
+        ([(0, 80), (0, 80), (1, 3_000), (1, 3_000)], "✖ broken", "hanging since 08:02:57"),
+    ],
+)
+def test_every_screen_shows_what_users_get(
+    answers: list[tuple[int, int]], health: str, said: str
+) -> None:
+    """What was bad first counts from its question on: in the minute before, nobody asked."""
+    state = after(*answers)
+    row, *others = shown(state)
+
+    assert health in row
+    assert all(said in it for it in others[:-1])
+    assert said.partition(" ")[0] in others[-1]
+
+
+def told(agent: AgentId, second: int, failing_since: int = 0) -> Tried:
+    """What ``agent`` says of users so many seconds after they were found well last."""
+    since_ms = NOW_MS + 60_000 + 1_000 * failing_since if failing_since else 0
+    return Tried(agent, GATEWAY, NOW_MS + 60_000 + 1_000 * second, since_ms, 20)
+
+
+ONE, TWO, THREE = AGENTS[:3]
+
+
+@pytest.mark.parametrize(
+    ("tried", "said"),
+    [
+        ([told(ONE, 35, 34)], "found well since 08:01:00"),  # It may lie.
+        ([told(ONE, 35, 34), told(TWO, 41, 40)], "failing since 08:01:34"),
+        ([told(ONE, 35, 34), told(TWO, 41, 40), told(ONE, 45)], "failing since 08:01:34"),
+        ([told(ONE, 35, 34), told(TWO, 41, 40), told(ONE, 45), told(THREE, 47)], "08:01:45"),
+    ],
+)
+def test_what_the_agents_were_answered_since_is_shown_at_once(
+    tried: list[Tried], said: str
+) -> None:
+    state = after((0, 80), tried=tried)
+
+    assert all(said in it for it in shown(state)[1:-1])
+
+
+def test_where_nothing_was_promised_the_line_that_does_so_is_shown() -> None:
+    state = after()
+    unset = replace(state, links={}, sources={"logs": state.sources["promise to users"]})
+
+    row, *others = shown(unset)
+
+    assert "○ unknown" in row
+    assert all("no [promise] is set" in it for it in others)
+    assert 'url = "http://…/"' in others[0]
+
+
+def test_why_a_page_was_never_answered_is_told() -> None:
+    state = after()
+    source = replace(state.sources["promise to users"], why="it was never kept since we ask: 404")
+    never = replace(state, sources={source.name: source})
+
+    assert "never kept since we ask: 404" in shown(never)[1]
+
+
+LONG = "a new release of members fails its requests: Deployment members has an image that cannot be pulled (image registry.example/library/members:9)"
+
+
+@pytest.mark.parametrize("width", [80, 120, 170])
+def test_what_is_broken_is_never_cut_away_for_other_words(width: int) -> None:
+    state = after((0, 80), (1, 20))
+    row = IncidentRow(
+        *("fleet/members#2", LONG, "certified", 5, 1, NOW_MS, 0, (), "", "", "", (), 0, False),
+        *(0, 0, 0, ""),
+    )
+    store = Store()
+    store.take(Connected("ws://127.0.0.1:1"))
+    open_ones = {"fleet/job#1": replace(row, key="fleet/job#1")}
+    store.take(Received(Snapshot(1, 1, replace(state, incident=row, beside=open_ones)), 0))
+
+    top = top_line(store, 0, width, UTC).text
+
+    assert "✖ CERTIFIED" in top
+    assert "a new release of members fails its requests" in top
+    assert len(top) <= width
+    assert width < 120 or "users: failing since" in top
+
+
+def test_what_begins_to_hurt_users_comes_before_what_was_chosen_earlier() -> None:
+    state = after((0, 80), (1, 20))
+    row = IncidentRow(
+        *("fleet/job#1", "a job failed", "handed over", 5, 1, NOW_MS, 0, (), "", "", "", (), 0),
+        *(False, 0, 0, 0, ""),
+    )
+    other = replace(row, key="fleet/loans#2")
+    store = Store()
+    store.take(Connected("ws://127.0.0.1:1"))
+    store.take(Received(Snapshot(1, 1, replace(state, incident=other, beside={row.key: row})), 0))
+    store.look_at(row.key)
+    assert store.shown.incident == row
+
+    news = replace(row, key="fleet/members#3", opened_ms=state.at_ms + 1_000, hurts_users=True)
+    later = replace(state, at_ms=state.at_ms + 2_000, incident=news, beside={row.key: row})
+    store.take(Received(Snapshot(1, 2, later), 0))
+    assert store.shown.incident == news
+
+    store.look_at(row.key)
+    assert store.shown.incident == row, "whoever wants to see it still can"
+
+
+def test_a_success_from_minutes_ago_is_shown_as_no_data() -> None:
+    window = SlidingWindow(replace(MANIFEST, call=()), awaits_all=False)
+    window.add(LinkSeen(NOW_MS - 6_000, USERS, GATEWAY, 1, 0, 0, 80))
+    window.add(LinkSeen(NOW_MS, USERS, GATEWAY, 2, 0, 0, 160))
+    projection = Projection(Court().council, window)
+
+    fresh, stale = (served(projection.state(NOW_MS + it)) for it in (1_000, 180_000))
+
+    assert fresh is not None
+    assert stale is not None
+    assert (fresh.health, stale.health, stale.word) == (Health.OK, Health.UNKNOWN, "no data")
+
+
+def test_an_outage_soon_after_another_begins_with_its_own_first_failure() -> None:
+    # The agents count both outages as one run of intermittent failures, from second 10 on.
+    first = [told(ONE, 11, 10), told(TWO, 12, 11)]
+    well = [told(ONE, 20), told(TWO, 22)]
+    second = [told(ONE, 36, 10), told(TWO, 37, 11)]
+
+    state = after((0, 80), tried=[*first, *well, *second])
+
+    assert state.links["users>gateway"].since_ms == second[0].at_ms - second[0].took_ms

@@ -1,0 +1,76 @@
+"""Which run is live, asked of ECS as rarely as an account's quota wants it."""
+
+from engine.core.aws.bindings import Binding, EcsService
+from engine.core.aws.instances import Runs
+from tests.unit.core.aws.ecs import Ecs
+from tests.unit.core.aws.service import clients_of
+
+
+def fleet_of(size: int) -> dict[str, Binding]:
+    return {f"s{place}": EcsService("shop", f"s{place}") for place in range(size)}
+
+
+def test_one_question_tells_of_a_fleet_whose_tasks_run_on() -> None:
+    ecs, bindings = Ecs(), fleet_of(40)
+    tasks = {name: ecs.start(name) for name in bindings}
+    runs = Runs(clients_of(ecs=ecs))
+    runs.fleet(bindings)
+    ecs.calls.clear()
+
+    found = runs.fleet(bindings).runs
+
+    assert {name: run.id for name, run in found.items() if run} == tasks
+    assert ecs.calls == {"DescribeTasks": 1}
+
+
+def test_the_next_look_after_a_restart_finds_the_new_task() -> None:
+    ecs, bindings = Ecs(), fleet_of(5)
+    tasks = {name: ecs.start(name) for name in bindings}
+    runs = Runs(clients_of(ecs=ecs))
+    runs.fleet(bindings)
+
+    ecs.end(tasks["s3"])
+    gone = runs.fleet(bindings).runs["s3"]
+    assert gone is not None
+    assert (gone.id, gone.alive) == (tasks["s3"], False)
+    new = ecs.start("s3")
+    back = runs.fleet(bindings).runs["s3"]
+
+    assert back is not None
+    assert (back.id, back.alive) == (new, True)
+
+
+def test_a_refused_question_costs_only_what_it_was_about() -> None:
+    ecs, bindings = Ecs(), fleet_of(2)
+    tasks = {name: ecs.start(name) for name in bindings}
+    runs = Runs(clients_of(ecs=ecs))
+    runs.fleet(bindings)
+    ecs.end(tasks["s0"])
+    ecs.throttled.add("ListTasks")
+
+    fleet = runs.fleet(bindings)
+
+    assert list(fleet.runs) == ["s1"]
+    assert list(fleet.refused) == ["s0"]
+
+
+def test_a_large_cluster_is_asked_by_name_and_in_turn() -> None:
+    ecs, bindings = Ecs(page=10), fleet_of(9)
+    for name in [*bindings, *(f"other{place}" for place in range(40))]:
+        ecs.start(name)
+    runs = Runs(clients_of(ecs=ecs))
+
+    looks = [len(runs.fleet(bindings).runs) for _ in range(3)]
+
+    assert looks == [3, 6, 9]
+
+
+def test_all_pages_of_the_tasks_of_a_service_are_read() -> None:
+    ecs, binding = Ecs(page=100), EcsService("shop", "orders")
+    ended = [ecs.start("orders") for _ in range(230)]
+    for arn in ended:
+        ecs.end(arn)
+
+    tasks = Runs(clients_of(ecs=ecs)).tasks(binding, "STOPPED")
+
+    assert [task["taskArn"] for task in tasks] == ended

@@ -1,0 +1,151 @@
+"""A forked process is the one that its command would have made, only sooner; none outlives its owner."""
+
+import asyncio
+import json
+import os
+import signal
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from engine.core.process.fork_server import (
+    PASSED,
+    Forked,
+    ForkServer,
+    python,
+)
+from tests.processes import alive, assert_its_child_dies_with, naming
+from tests.until import until
+
+TELLS = """
+import json, os, sys
+print(json.dumps({
+    "name": __name__, "argv": sys.argv, "folder": os.getcwd(), "parent": os.getppid(),
+    "leads": os.getsid(0) == os.getpid(), "imported": "engine.core.codec" in sys.modules,
+    "descriptors": sorted(map(int, os.listdir("/proc/self/fd")))[:-1],
+}), flush=True)
+"""
+WAITS = "import sys; print('up', flush=True); sys.stdin.read(); sys.exit(7)"
+
+
+@pytest.fixture
+def forks() -> Iterator[ForkServer]:
+    server = ForkServer("engine.core.codec")
+    yield server
+    server.close()
+
+
+async def started(forks: ForkServer, folder: Path, program: str, *arguments: str) -> Forked:
+    """A run of ``program``, which writes to ``log`` in ``folder``."""
+    script = folder / "program.py"
+    script.write_text(program)
+    with (folder / "log").open("wb") as log:
+        return await forks.start([sys.executable, str(script), *arguments], log.fileno())
+
+
+async def up(folder: Path) -> None:
+    await until(lambda: (folder / "log").read_text() == "up\n")
+
+
+async def test_it_runs_as_its_command_would_but_with_its_imports_done(
+    forks: ForkServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+
+    child = await started(forks, tmp_path, TELLS, "--run", "x")
+
+    assert await child.wait() == 0
+    told = json.loads((tmp_path / "log").read_text())
+    assert told.pop("parent") not in (os.getpid(), 1)
+    assert told == {
+        "name": "__main__",
+        "argv": [str(tmp_path / "program.py"), "--run", "x"],
+        "folder": str(tmp_path),
+        "leads": True,
+        "imported": True,
+        "descriptors": [0, 1, 2],
+    }
+
+
+async def test_modules_run_as_well_and_find_the_descriptor_that_they_were_given(
+    forks: ForkServer, tmp_path: Path
+) -> None:
+    (tmp_path / "source.json").write_text("[1]")
+    reads, writes = os.pipe()
+    with (tmp_path / "log").open("wb") as log:
+        command = python("json.tool", str(tmp_path / "source.json"), f"/dev/fd/{PASSED}")
+        child = await forks.start(command, log.fileno(), writes)
+    os.close(writes)
+
+    assert await child.wait() == 0
+    assert os.read(reads, 100) == b"[\n    1\n]\n"
+    os.close(reads)
+
+
+async def test_it_says_who_it_is_and_how_it_ended(forks: ForkServer, tmp_path: Path) -> None:
+    child = await started(forks, tmp_path, WAITS, "--id", "detection-1")
+    await up(tmp_path)
+    assert b"program.py --id detection-1" in Path(f"/proc/{child.pid}/cmdline").read_bytes()
+    assert alive(child.pid)
+
+    child.stdin.close()
+
+    assert await child.wait() == child.returncode == 7
+    child.kill()  # Nobody is there any more: nothing happens.
+
+
+async def test_a_signal_ends_it_and_the_others_stay(forks: ForkServer, tmp_path: Path) -> None:
+    children = []
+    for name in ("one", "two"):
+        (tmp_path / name).mkdir()
+        children.append(await started(forks, tmp_path / name, WAITS))
+
+    children[0].kill()
+
+    assert await children[0].wait() == -signal.SIGKILL
+    assert alive(children[1].pid)
+    children[1].kill()
+    await children[1].wait()
+
+
+async def test_when_the_server_is_killed_its_children_end_and_the_next_start_begins_another(
+    forks: ForkServer, tmp_path: Path
+) -> None:
+    child = await started(forks, tmp_path, WAITS)
+    parent = int(Path(f"/proc/{child.pid}/stat").read_text().rsplit(")", 1)[1].split()[1])
+
+    os.kill(parent, signal.SIGKILL)
+
+    assert await child.wait() == -signal.SIGKILL
+    await until(lambda: not alive(child.pid))
+    assert await (await started(forks, tmp_path, "")).wait() == 0
+
+
+async def test_a_start_that_is_given_up_leaves_nothing(forks: ForkServer, tmp_path: Path) -> None:
+    start = asyncio.ensure_future(
+        started(forks, tmp_path, f"import time  # {tmp_path}\ntime.sleep(60)")
+    )
+    await asyncio.sleep(0)
+    start.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await start
+
+    # Requests are served in turn: when this one runs, the one before it has begun.
+    await (await started(forks, tmp_path, "")).wait()
+    await until(lambda: not naming(str(tmp_path)))
+
+
+async def test_no_child_outlives_the_owner_however_that_ends(tmp_path: Path) -> None:
+    (tmp_path / "child.py").write_text("import time; time.sleep(60)")
+    owner = (
+        "import asyncio, sys\n"
+        "from engine.core.process.fork_server import ForkServer\n"
+        "async def main():\n"
+        "    child = await ForkServer().start([sys.executable, sys.argv[1]], 2)\n"
+        "    print(child.pid, flush=True)\n"
+        "    await child.wait()\n"
+        "asyncio.run(main())\n"
+    )
+    await assert_its_child_dies_with(owner, str(tmp_path / "child.py"))

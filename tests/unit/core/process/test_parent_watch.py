@@ -1,0 +1,42 @@
+"""A process stops when its standard input ends, and when it is asked to."""
+
+import signal
+import subprocess
+import sys
+
+from engine.core.process.fork_server import CODE
+
+LISTENER = (
+    "import asyncio, sys\n"
+    "from engine.core.process.parent_watch import lifeline_stdin\n"
+    "async def main():\n"
+    "    stop = lifeline_stdin()\n"
+    "    print('up', flush=True)\n"
+    "    await stop.wait()\n"
+    "    print('stopped', flush=True)\n"
+    "asyncio.run(main())\n"
+)
+
+
+def listener(stdin: int) -> "subprocess.Popen[bytes]":
+    process = subprocess.Popen(
+        [sys.executable, "-c", LISTENER], cwd=CODE, stdin=stdin, stdout=subprocess.PIPE
+    )
+    assert process.stdout is not None
+    assert process.stdout.readline() == b"up\n"
+    return process
+
+
+def test_the_end_of_standard_input_is_a_request_to_stop() -> None:
+    process = listener(subprocess.PIPE)
+
+    assert process.communicate(timeout=10)[0] == b"stopped\n"
+
+
+def test_so_are_sigterm_and_sigint_also_under_a_service_manager_without_a_pipe() -> None:
+    for number in (signal.SIGTERM, signal.SIGINT):
+        process = listener(subprocess.DEVNULL)
+        process.send_signal(number)
+
+        assert process.communicate(timeout=10)[0] == b"stopped\n"
+        assert process.returncode == 0

@@ -1,0 +1,63 @@
+"""A wall clock that is set back is noticed once; one that is slow, or read slowly, is not taken for that."""
+
+import asyncio
+
+import pytest
+
+from engine.core.process import wall_clock
+from engine.core.process.wall_clock import heed_wall_clock
+from tests.until import until
+
+HOUR_MS = 3_600_000
+
+
+class Clock:
+    """Two clocks that go on together until somebody sets one."""
+
+    def __init__(self) -> None:
+        self.unix, self.monotonic, self.looks, self.takes_ms = 10 * HOUR_MS, 0, 0, 0
+
+    def unix_ms(self) -> int:
+        self.looks += 1
+        self.monotonic += self.takes_ms
+        self.unix += self.takes_ms
+        return self.unix
+
+    def monotonic_ns(self) -> int:
+        return self.monotonic * 1_000_000
+
+
+@pytest.fixture(autouse=True)
+def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(wall_clock, "LOOK_EVERY_S", 0.001)
+
+
+async def _begun_anew(clock: Clock, *steps_ms: int) -> int:
+    begun = list[int]()
+    heeding = asyncio.create_task(heed_wall_clock(clock, lambda: begun.append(clock.unix)))
+    for step_ms in steps_ms:
+        looks = clock.looks
+        await until(lambda looks=looks: clock.looks > looks + 1)
+        clock.unix += step_ms
+    looks = clock.looks
+    await until(lambda: clock.looks > looks + 1)
+    heeding.cancel()
+    await asyncio.gather(heeding, return_exceptions=True)
+    return len(begun)
+
+
+async def test_each_time_it_is_set_back_everything_begins_anew_once() -> None:
+    assert await _begun_anew(Clock(), -HOUR_MS, -30_000) == 2
+
+
+async def test_no_habits_are_forgotten_for_a_clock_that_is_put_forward_or_often_back_a_little() -> (
+    None
+):
+    assert await _begun_anew(Clock(), HOUR_MS, -9_000, -9_000, -9_000, -9_000) == 0
+
+
+async def test_a_process_that_was_held_up_between_two_readings_learns_nothing_from_them() -> None:
+    clock = Clock()
+    clock.takes_ms = 5_000
+
+    assert await _begun_anew(clock, -HOUR_MS) == 0

@@ -1,0 +1,41 @@
+"""What is known in a situation is nothing new there, and elsewhere it is."""
+
+from math import log10
+
+import pytest
+
+from engine.core.stats.baseline import STEP, Habit
+
+
+def learnt() -> Habit:
+    habit = Habit()
+    for _ in range(500):
+        habit.surprise(0, 0.1)
+        habit.surprise(5, 0.9)
+    return habit
+
+
+def test_a_value_is_new_only_where_it_was_not_seen() -> None:
+    habit = learnt()
+
+    assert habit.surprise(0, 0.1) == 0.0
+    assert habit.surprise(5, 0.9 + STEP / 4) == 0.0
+    assert habit.surprise(0, 0.9) > 2.0
+
+
+def test_each_new_thing_makes_the_next_one_less_surprising() -> None:
+    habit = learnt()
+
+    given = [habit.surprise(0, float(place)) for place in range(1, 5)]
+
+    assert given == sorted(given, reverse=True)
+    assert given[0] == pytest.approx(log10(1_002 / 3))
+
+
+def test_what_is_learnt_holds_for_the_situations_beside_it() -> None:
+    habit = learnt()
+    habit.surprise(1, 0.1)
+
+    assert habit.surprise(0, 3.0) > 0.0
+    assert habit.surprise(1, 3.0) == 0.0
+    assert habit.surprise(5, 3.0) > 0.0

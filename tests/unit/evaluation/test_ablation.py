@@ -1,0 +1,264 @@
+"""What a rule is worth: what gets worse when a module is loaded without it."""
+
+import argparse
+import json
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from engine.cli import CommandError
+from lab.cli import ablation as worth
+from lab.evaluation.ablation import recorded, results
+from lab.evaluation.ablation.import_hook import without
+from lab.evaluation.ablation.parts import Kind, Part, parts_in
+from lab.evaluation.ablation.patterns import alternatives
+from lab.evaluation.ablation.results import Found, Known
+from lab.evaluation.ablation.trials import Change, tried, usual
+from tests.little_system import ONSET_S
+from tests.recordings import write_recording
+from tests.unit.evaluation.test_degraded_agents import recorded as recording_of
+
+JUDGE = "tests.unit.evaluation.little_judge"
+SOURCE = Path(__file__).with_name("little_judge.py").read_text()
+PARTS = {
+    it.name.removeprefix("unit.evaluation.little_judge."): it for it in parts_in(JUDGE, SOURCE)
+}
+LINES = {
+    "disk full": "disk",
+    "login refused": "password",
+    "disk is no longer full": "",
+    "hello": "",
+}
+
+
+def cases() -> Iterator[tuple[str, Callable[[], float]]]:
+    from tests.unit.evaluation.little_judge import cause_of
+
+    for line, cause in LINES.items():
+        yield line, lambda line=line, cause=cause: float(cause_of(line) == cause)
+
+
+def lack_of(name: str) -> Change | None:
+    """What the lack of a part changes; None where it has no part in any case."""
+    touched = usual(cases).touched_by(PARTS[name])
+    return tried(PARTS[name], {"lines": (cases, touched)})["lines"] if touched else None
+
+
+@pytest.mark.parametrize(
+    ("name", "change"),
+    [
+        ("cause_of", Change(worse=2)),
+        ("is_over", Change(worse=1)),
+        ("CAUSES['refused']", Change(worse=1)),
+        ("CAUSES['melted']", Change()),
+        ("OVER: /no longer/", Change(worse=1)),
+        ("OVER: /in the past/", Change()),
+        ("cause_of: if is_over(line)", Change(worse=1)),
+        ("shortened", None),
+    ],
+)
+def test_a_part_is_worth_what_is_answered_worse_without_it(name: str, change: Change) -> None:
+    assert lack_of(name) == change
+
+
+def test_a_quick_trial_ends_with_the_first_case_that_gets_worse() -> None:
+    twice = dict.fromkeys(("lines", "more"), (cases, usual(cases).right))
+
+    assert tried(PARTS["cause_of"], twice, is_quick=True) == {"lines": Change(worse=1)}
+    assert [*tried(PARTS["CAUSES['melted']"], twice, is_quick=True)] == ["lines", "more"]
+
+
+def test_what_gets_better_is_told_too() -> None:
+    touched = usual(cases).touched_by(PARTS["is_over"])
+    wrong = dict.fromkeys(touched, 0.0)
+
+    assert tried(PARTS["is_over"], {"lines": (cases, wrong)})["lines"] == Change(better=3)
+
+
+def test_a_part_without_which_nothing_is_answered_says_what_was_raised() -> None:
+    part = PARTS["OVER: /no longer/"]
+
+    def broken() -> Iterator[tuple[str, Callable[[], float]]]:
+        yield "any", lambda: 1 / 0
+
+    assert tried(part, {"lines": (broken, {"any": 1.0})})["lines"].breaks.startswith("ZeroDivision")
+
+
+def test_who_passes_on_a_list_leaves_it_as_it_is_when_it_is_switched_off() -> None:
+    with without(PARTS["shortened"]):
+        from tests.unit.evaluation.little_judge import shortened
+
+        assert shortened(["", "a" * 50]) == ["", "a" * 50]
+
+
+def test_afterwards_the_module_is_whole_again() -> None:
+    with without(PARTS["cause_of"]):
+        from tests.unit.evaluation.little_judge import cause_of
+
+        assert cause_of("disk full") == ""
+    assert JUDGE not in sys.modules
+    with without(None):
+        from tests.unit.evaluation.little_judge import cause_of
+
+        assert cause_of("disk full") == "disk"
+
+
+def test_a_trial_leaves_nothing_of_ours_behind_and_every_collection_has_cases() -> None:
+    """In a process of its own, as a worker is: here all is loaded already."""
+    program = """
+import sys
+from lab.evaluation.ablation.import_hook import without
+from tests.worth import COLLECTIONS
+before = set(sys.modules)
+with without(None):
+    assert all(next(cases()) for cases in COLLECTIONS.values())
+print(*(it for it in set(sys.modules) - before if it.split(".")[0] in ("engine", "chaos", "lab")))
+"""
+    root = Path(__file__).parents[3]
+    done = subprocess.run([sys.executable, "-c", program], cwd=root, capture_output=True, text=True)
+
+    assert (done.stderr, done.stdout.split()) == ("", [])
+
+
+def test_every_part_of_what_judges_can_be_left_out() -> None:
+    from lab.evaluation.ablation import parts
+
+    for module in (
+        "engine/analysis/diagnosis/diffs.py",
+        "engine/remediation/orchestrators/kubernetes/diagnose/messages.py",
+    ):
+        source = (worth.ROOT / module).read_text()
+        found = parts_in(module.removesuffix(".py").replace("/", "."), source)
+        assert {it.kind for it in found} == set(Kind)
+        for it in found:
+            compile(parts.without(it, source), module, "exec")
+
+
+@pytest.mark.parametrize(
+    ("pattern", "without_each"),
+    [
+        ("a|b", ["b", "a"]),
+        (r"x(?i:y|[|)]|\|)", [r"x(?i:[|)]|\|)", r"x(?i:y|\|)", "x(?i:y|[|)])"]),
+        ("begun (?:elsewhere|", []),
+        ("plain", []),
+    ],
+)
+def test_a_pattern_loses_one_alternative_at_a_time(pattern: str, without_each: list[str]) -> None:
+    assert [rest for _, rest in alternatives(pattern)] == without_each
+
+
+@pytest.mark.parametrize("cases_in", [recorded.causes, recorded.noticed])
+def test_recordings_are_cases_that_are_answered_right(
+    tmp_path: Path, cases_in: Callable[[Path], Iterator[tuple[str, Callable[[], float]]]]
+) -> None:
+    (tmp_path / "truth").mkdir()
+    for kind in ("slow", "calm"):
+        of_one = "pay" if kind == "slow" else ""
+        own = recording_of(tmp_path, of_one, kind)
+        truth = (
+            {"fault": bool(of_one), "start": ONSET_S, "service": of_one}
+            if of_one
+            else {"fault": False}
+        )
+        (tmp_path / "truth" / f"{own.id}.json").write_text(json.dumps(truth))
+
+    right = {name: answer() for name, answer in cases_in(tmp_path)}
+
+    assert right.pop("pay-slow") == 1.0
+    assert set(right.values()) <= {1.0}
+
+
+# --- the command ---------------------------------------------------------------------------------
+
+
+def arguments(tmp_path: Path, **given: object) -> argparse.Namespace:
+    usually = {"json": tmp_path / "worth.jsonl", "recordings": None, "only": None}
+    return argparse.Namespace(**usually | {"fine": False, "quick": False} | given)
+
+
+@pytest.fixture
+def little(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The command on the little judge, in this process; the list has what was tried."""
+    asked: list[str] = []
+
+    def in_turn(work: Callable, pieces: Iterator, *, fresh: bool) -> Iterator:
+        assert fresh
+        for piece in pieces:
+            asked.append(piece.part.name.rpartition(".")[2] if piece.part else "as usual")
+            yield work(piece)
+
+    monkeypatch.setattr(worth, "_collections", lambda _: {"lines": cases})
+    monkeypatch.setattr(worth, "JUDGE", ("tests/unit/evaluation/little_judge.py",))
+    monkeypatch.setattr(worth, "spread", in_turn)
+    return asked
+
+
+def test_the_table_says_what_gets_worse_and_how_many_lines_that_has(
+    little: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert worth.run(arguments(tmp_path)) == 0
+
+    told = capsys.readouterr().out
+    assert "| `unit.evaluation.little_judge.is_over` | 3 | 1 lines |  |" in told
+    assert "Nor is anything worse without: `unit.evaluation.little_judge.CAUSES['melted']`." in told
+    assert "CAUSES['refused']" not in told
+    assert "Of 5 parts nothing is answered worse without 1" in told
+
+
+def test_given_again_it_goes_on_where_it_was_interrupted(
+    little: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    in_turn = worth.spread
+
+    def interrupted(work: Callable, pieces: Iterator, *, fresh: bool) -> Iterator:
+        for count, it in enumerate(in_turn(work, pieces, fresh=fresh)):
+            yield it
+            if count == 1:
+                raise KeyboardInterrupt
+
+    monkeypatch.setattr(worth, "spread", interrupted)
+    assert worth.run(arguments(tmp_path)) == 130
+    before = little.copy()
+    little.clear()
+    monkeypatch.setattr(worth, "spread", in_turn)
+    with (tmp_path / "worth.jsonl").open("ab") as file:
+        file.write(b'{"type":"part","of')  # As a machine leaves it that has lost its power.
+    assert worth.run(arguments(tmp_path)) == 0
+    after = little.copy()
+    assert worth.run(arguments(tmp_path)) == 0
+
+    assert before[0] == "as usual"
+    assert len(before) == 3
+    assert after
+    assert not set(after) & set(before)
+    assert little == after
+
+
+def test_only_what_is_named_is_tried(little: list[str], tmp_path: Path) -> None:
+    assert worth.run(arguments(tmp_path, only="is_over")) == 0
+    assert little == ["as usual", "is_over"]
+
+
+def test_a_name_that_no_part_has_is_told(little: list[str], tmp_path: Path) -> None:
+    with pytest.raises(CommandError, match="--only nobody: no part has that in its name"):
+        worth.run(arguments(tmp_path, only="nobody"))
+
+
+def test_recordings_need_their_truth(tmp_path: Path) -> None:
+    write_recording(tmp_path / "one")
+    with pytest.raises(CommandError, match="no recordings with a truth folder"):
+        worth.run(arguments(tmp_path, recordings=tmp_path))
+
+
+def test_results_of_other_sources_and_half_a_line_are_not_believed(tmp_path: Path) -> None:
+    part = Part("engine.a", 0, Kind.RULE, "a.f", "a.f", 3)
+    found, other = Found("now", part, {"lines": Change(worse=1)}), Found("before", part, {})
+    known = Known("now", "lines", usual(cases))
+    file = tmp_path / "worth.jsonl"
+    lines = [worth.msgspec.json.encode(it) for it in (found, other, known)]
+    file.write_bytes(b"\n".join([*lines, lines[0][:40]]))
+
+    assert [*results.kept(file, "now")] == [found, known]

@@ -1,0 +1,68 @@
+"""NAB's score of lone series, and the same with each kind left out of the choice."""
+
+import numpy as np
+import pytest
+
+from lab.evaluation.nab_score import PROFILES, points, standing
+from lab.evaluation.single_series import Series
+
+STANDARD, FEW_FALSE_ALARMS, FEW_MISSES = PROFILES
+
+
+def series(*alarms: tuple[int, float], window: tuple[int, int] | None = (500, 599)) -> Series:
+    scores = np.zeros(1_000)
+    for row, score in alarms:
+        scores[row] = score
+    return Series(300.0, scores, (window,) if window else ())
+
+
+def in_sample(*alarms: tuple[int, float]) -> float:
+    return standing([{"one": [series(*alarms)]}], STANDARD).in_sample
+
+
+def test_the_first_row_of_a_window_is_perfect_and_later_ones_are_worth_less() -> None:
+    assert in_sample((500, 3.0)) == pytest.approx(100.0)
+    assert 50.0 < in_sample((590, 3.0)) < in_sample((550, 3.0)) < 100.0
+    assert in_sample((590, 3.0), (500, 3.0)) == pytest.approx(100.0)
+
+
+def test_silence_is_worth_nothing_and_is_chosen_where_speaking_costs_more() -> None:
+    assert in_sample() == 0.0
+    false = [(row, 4.0) for row in range(200, 260)]
+    assert in_sample((500, 3.0), *false) == 0.0
+
+
+def test_a_false_alarm_costs_by_profile_and_little_right_behind_a_window() -> None:
+    def cost(row: int, profile_number: int) -> float:
+        profile = PROFILES[profile_number]
+        found = points([series((500, 3.0), (row, 3.0))], profile)
+        return 1.0 - found.at(3.0)
+
+    assert cost(300, 0) == pytest.approx(STANDARD.false_alarm)
+    assert cost(300, 1) == pytest.approx(FEW_FALSE_ALARMS.false_alarm)
+    assert 0.0 < cost(605, 0) < 0.2 * STANDARD.false_alarm
+
+
+def test_rows_of_the_probation_neither_earn_nor_cost() -> None:
+    assert in_sample((10, 9.0), (500, 3.0)) == pytest.approx(100.0)
+
+
+def test_a_kind_is_judged_by_the_threshold_of_the_others() -> None:
+    loud, low = series((500, 9.0), (300, 2.0)), series((500, 2.0))
+    found = standing([{"loud": [loud], "low": [low]}], STANDARD)
+
+    # The threshold of "loud" misses the window of "low", that of "low" lets a false alarm through.
+    assert found.in_sample == pytest.approx(100.0 - 25.0 * STANDARD.false_alarm)
+    assert found.left_out == pytest.approx(50.0 - 25.0 * STANDARD.false_alarm)
+    assert standing([{"loud": [loud]}], STANDARD).left_out is None
+
+
+def test_the_variant_is_chosen_on_the_other_kinds_too() -> None:
+    good, bad = series((500, 3.0)), series((300, 3.0))
+    fits_one = {"one": [good], "two": [bad]}
+    fits_two = {"one": [bad], "two": [good]}
+
+    found = standing([fits_one, fits_two], STANDARD)
+
+    assert found.left_out is not None
+    assert found.left_out < 0.0 < found.in_sample

@@ -1,0 +1,62 @@
+"""Which warnings before a limit count as right, false or neither."""
+
+from pathlib import Path
+
+import pytest
+
+from engine.telemetry.context import Limit
+from engine.telemetry.recording import Recording
+from lab.evaluation.ground_truth import Case, Said, Truth, Warned
+from lab.evaluation.warning_measures import MEASURES
+
+STEP_S, ONSET_S, BREACH_S, END_S = 10.0, 1_000.0, 2_000.0, 3_000.0
+LIMITS = (Limit("db", "disk", 100.0), Limit("api", "files", 100.0))
+
+
+def figures(truth: Truth, *warnings: tuple[float, str, str]) -> dict[str, tuple[float, float]]:
+    """What each measure makes of one recording."""
+    seen = Recording(Path(), "r", STEP_S, 0.0, END_S, ("db", "api"), (), None, (), LIMITS)
+    said = Said("r", warnings=tuple(Warned(*warning) for warning in warnings))
+    parts = {each.name: each.part(Case("set", seen, truth), said) for each in MEASURES}
+    return {name: (part.above, part.below) for name, part in parts.items() if part is not None}
+
+
+FILLS = Truth(fault=True, start=ONSET_S, service="db", metric="disk", breach_t=BREACH_S)
+CALM = Truth(fault=False, service="db", metric="disk")
+
+
+@pytest.mark.parametrize(
+    ("warnings", "right", "false"),
+    [
+        ([], 0, 0),
+        ([(1_500.0, "db", "disk")], 1, 0),
+        ([(900.0, "db", "disk")], 0, 1),
+        ([(1_500.0, "api", "files")], 0, 1),
+        # Too late to do anything: neither right nor false.
+        ([(1_950.0, "db", "disk")], 0, 0),
+        # Said again and again it is one warning, and after a pause it is another.
+        ([(100.0 + 50.0 * n, "api", "files") for n in range(5)], 0, 1),
+        ([(100.0, "api", "files"), (600.0, "api", "files")], 0, 2),
+    ],
+)
+def test_right_is_who_names_what_fills_up_in_time(
+    warnings: list[tuple[float, str, str]], right: int, false: int
+) -> None:
+    found = figures(FILLS, *warnings)
+
+    assert found == {
+        "warned in time": (right, 1),
+        "warnings that are right": (right, right + false),
+        "F1 of warnings": (2 * right, right + false + 1),
+        "false a metric-day": (false, pytest.approx(2 * ONSET_S / 86_400)),
+    }
+
+
+def test_where_nothing_fills_up_every_warning_is_false() -> None:
+    found = figures(CALM, (1_500.0, "db", "disk"))
+
+    assert found == {
+        "warnings that are right": (0, 1),
+        "F1 of warnings": (0, 1),
+        "false a metric-day": (1, pytest.approx(2 * END_S / 86_400)),
+    }

@@ -1,0 +1,151 @@
+"""Three days of the shop, as a log with the engine's pictures beside it: what questions are asked about.
+
+Monday: payments cannot log in to its database after a release, and Anna renews the password.
+Tuesday: catalog crashes and a restart helps; cart hangs and one does not.
+Wednesday: the disk of inventory is full, and still is.
+"""
+
+from datetime import UTC, datetime
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.consensus.ledger.sqlite import SqliteLedger
+from engine.core.types import (
+    Acknowledged,
+    Alteration,
+    Altered,
+    Anomaly,
+    Corroborated,
+    Diagnosed,
+    Doer,
+    Evidence,
+    FaultKind,
+    Hypothesis,
+    Noted,
+    Opened,
+    ServiceName,
+    Signal,
+    SignalKind,
+    Step,
+)
+from engine.incidents.state_history import Sightings
+from engine.notify.summary.model import Beside, Commits
+from engine.stream.state import LinkRow, ScreenState
+from tests.court import AGENTS, DETECTION, DIAGNOSIS, OPERATOR, PAYMENTS, PREDICTION, Court, restart
+from tests.story import calm
+from tests.unit.consensus.ledger.notary import Notary
+from tests.unit.incidents.postmortem.clerk import SteppedClock
+
+NOW = datetime(2026, 3, 11, 15, 0, tzinfo=UTC)
+"""A Wednesday."""
+
+
+class Week:
+    """Speaks in the court, and notes when."""
+
+    def __init__(self) -> None:
+        self.court = Court()
+        self.times: list[int] = []
+
+    def at(self, day: int, hour: int, minute: int, second: int = 0) -> int:
+        """What was said since the last call was said then."""
+        at = datetime(2026, 3, day, hour, minute, second, tzinfo=UTC)
+        at_ms = round(1_000 * at.timestamp())
+        self.times += [at_ms] * (len(self.court.log) - len(self.times))
+        return at_ms
+
+    def breaks(self, name: str, kind: FaultKind, caller: str, line: str = "") -> None:
+        """A service fails its caller, and the agents know why."""
+        court, service = self.court, ServiceName(name)
+        court.key = court.council.next_key(name)
+        seen = Anomaly(Signal(service, SignalKind.ERRORS, caller), 900, 10, 200, 990)
+        court.say(DETECTION, Opened(court.key, (seen,)))
+        court.say(PREDICTION, Corroborated(court.key, (seen,)))
+        quoted = (Evidence(Signal(service, SignalKind.LOGS), 8_000, line),) if line else ()
+        suspect = Hypothesis(
+            service,
+            kind,
+            950,
+            (*quoted, Evidence(Signal(service, SignalKind.ERRORS, caller), 6_000)),
+        )
+        court.say(DIAGNOSIS, Diagnosed(court.key, 1, (suspect,)))
+
+    def answers(self, person: str, until_ms: int) -> None:
+        """Somebody looks after it."""
+        id_ = self.court.command()
+        self.court.say(OPERATOR, Acknowledged(id_, self.court.key, until_ms, person, "pagerduty"))
+
+
+def write_week(folder: Path) -> Path:
+    """The log as a ledger in ``folder``, with what the engine saw on Monday."""
+    week = Week()
+    court = week.court
+    released_ms = round(1_000 * datetime(2026, 3, 9, 13, 50, tzinfo=UTC).timestamp())
+    release = Altered(PAYMENTS, Alteration.RELEASED, Doer.DEPLOYMENT, released_ms, "2.4.0", "2.4.1")
+    court.all_say(AGENTS[:2], release)
+    week.at(9, 13, 50)
+    refused = 'FATAL: password authentication failed for user "<*>"'
+    week.breaks("payments", FaultKind.REFUSED, "orders", refused)
+    began_ms = week.at(9, 14, 5)
+    week.answers("anna", began_ms + 3_600_000)
+    week.at(9, 14, 7)
+    for _ in range(court.rules.limits.attempts):
+        court.elapse(Step.PLAN)
+    week.at(9, 14, 10)
+    court.say(OPERATOR, Noted(court.command(), court.key, "anna renewed the password by hand"))
+    court.recover()
+    ended_ms = week.at(9, 14, 29)
+
+    week.breaks("catalog", FaultKind.CRASH, "gateway")
+    crashed_ms = week.at(10, 3, 12)
+    court.run_to_acted(restart("catalog"))
+    week.at(10, 3, 12, 8)
+    court.recover()
+    mended_ms = week.at(10, 3, 12, 18)
+
+    week.breaks("cart", FaultKind.HANG, "gateway")
+    week.at(10, 17, 40)
+    court.run_to_acted(restart("cart"))
+    week.at(10, 17, 41)
+    court.elapse(Step.RECOVER)
+    week.at(10, 17, 45)
+    court.recover()
+    week.at(10, 17, 52)
+
+    week.breaks("inventory", FaultKind.USED_UP, "orders", "write failed: no space left on device")
+    week.answers("ben", week.at(11, 9, 0) + 86_400_000)
+    week.at(11, 9, 4)
+
+    _see(folder, (began_ms, ended_ms), (crashed_ms, mended_ms))
+    clock, path = SteppedClock(), folder / "ledger.sqlite"
+    ledger = SqliteLedger(path, court.genesis, clock=clock)
+    for entry, at_ms in zip(Notary(court, folder).entries, week.times, strict=True):
+        clock.ms = at_ms
+        ledger.append([entry], clock.monotonic_ns())
+    ledger.close()
+    return path
+
+
+def _see(folder: Path, *spans: tuple[int, int]) -> None:
+    """Payments gets its release; half of two requests a second fail in each of ``spans``."""
+    sightings = Sightings(folder / "sightings.sqlite")
+    released_ms = spans[0][0] - 900_000
+    for at_ms, release in ((released_ms - 2_000, "2.4.0"), (released_ms, "2.4.1")):
+        sightings.see(_running(calm(at_ms), release), at_ms * 1_000_000)
+    link = LinkRow("customers", "gateway", 2.0, 0.5, 4.0)
+    for begin_ms, end_ms in spans:
+        for at_ms in range(begin_ms, end_ms, 2_000):
+            state = replace(calm(at_ms), slo=None, links={"customers>gateway": link})
+            state = _running(state, "2.4.1")
+            sightings.see(state, at_ms * 1_000_000)
+    newest = ("4f3efd4 Read the password from a file",)
+    commits = Commits(PAYMENTS, "2.4.0", "2.4.1", 1, newest)
+    sightings.keep_beside({"shop/payments#1": Beside(commits=(commits,))})
+    sightings.close()
+
+
+def _running(state: ScreenState, release: str) -> ScreenState:
+    """``state`` with that release of payments."""
+    payments = replace(state.services["payments"], release=release)
+    return replace(state, services={**state.services, "payments": payments})

@@ -1,0 +1,352 @@
+"""``main.py ask`` without any model: an answer out of the ledger, each piece of evidence opens."""
+
+import re
+from datetime import UTC, datetime
+from pathlib import Path
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+import main
+from engine.core.types import Acknowledged, Alteration, Altered, Doer
+from engine.incidents.ask.flow import answers
+from engine.incidents.ask.outliers import standing_out
+from engine.incidents.ask.question import Aim, Question, about, precedents, understand
+from engine.incidents.ask.releases import releases_in
+from engine.incidents.state_history import Sightings
+from engine.incidents.views.report import Run
+from engine.stream.past_incidents import PastIncident
+from tests.court import AGENTS, CHECKOUT, MANIFEST, OPERATOR, Court
+from tests.story import calm, failing, healed
+from tests.unit.incidents.postmortem.clerk import BEGAN_MS, mended, passing, write_down
+
+NOW = datetime(2026, 12, 20, 3, 10, tzinfo=UTC)
+
+
+@pytest.fixture
+def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The folder of a run that ended: payments crashed and was restarted, twice."""
+    for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
+        monkeypatch.setenv(name, str(tmp_path / name))
+    court = mended()
+    passing(court)
+    (tmp_path / "run" / "engine").mkdir(parents=True)
+    write_down(court, tmp_path / "run" / "engine")
+    return tmp_path / "run"
+
+
+def see(run: Path, *states: object) -> None:
+    sightings = Sightings(run / "engine" / "sightings.sqlite")
+    for number, state in enumerate(states):
+        sightings.see(replace(state, at_ms=calm().at_ms + 1_000 * number), 10**9 * (number + 1))
+    sightings.close()
+
+
+def ask(run: Path, *words: str) -> int:
+    return main.main(["ask", "--run-dir", str(run), *words])
+
+
+def test_the_answer_names_cause_repair_and_evidence(
+    run: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert ask(run, "why did payments fail?") == 0
+
+    said = capsys.readouterr().out
+    assert "Payments crashed" in said
+    assert "97 % sure" in said
+    assert "Restart payments" in said
+    assert "done, and it helped" in said
+
+
+def test_a_repair_that_is_named_opens(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert ask(run, "--json", "was payments restarted?") == 0
+
+    first = msgspec.json.decode(capsys.readouterr().out)["lead"][0]
+    assert first["text"].startswith("Done about payments: restarted payments, ")
+    assert first["evidence"] == ["1"]
+
+
+def test_whoever_asks_for_a_whole_time_is_told_every_incident_of_it(
+    run: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert ask(run, "--json", "what happened in the last 9000 days?") == 0
+
+    said = msgspec.json.decode(capsys.readouterr().out)
+    assert said["lead"][0]["text"].startswith("2 incidents in that time, all of them over:")
+    first = said["parts"][0]
+    assert first["heading"] == "What happened"
+    assert [it["evidence"] for it in first["statements"]] == [["1"], ["2"]]
+    assert "restarted payments" in first["statements"][0]["text"]
+
+
+def test_yesterday_was_over_at_midnight() -> None:
+    midnight_ms = round(1_000 * NOW.replace(hour=0, minute=0).timestamp())
+    rows = [
+        PastIncident(
+            key=f"shop#{n}", title="", status="recovered", opened_ms=at_ms, closed_ms=at_ms
+        )
+        for n, at_ms in enumerate((midnight_ms - 1_000, midnight_ms + 1_000))
+    ]
+
+    assert about(understand("what happened yesterday?", MANIFEST, NOW), rows) == rows[:1]
+    assert len(about(understand("and since yesterday?", MANIFEST, NOW), rows)) == 2
+
+
+def test_every_evidence_of_an_answer_opens(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    see(run, *[calm()] * 30, *[failing(calm())] * 12)
+    assert ask(run) == 0
+    said = capsys.readouterr().out
+    named = {name for ids in re.findall(r"\[([^\]]+)\]", said) for name in ids.split(", ")}
+
+    assert {"1", "2"} & named
+    assert any(":" in name and "@" not in name for name in named)
+    assert any(name.startswith("payments@") for name in named)
+    for name in named:
+        assert ask(run, name) == 0, name
+        assert capsys.readouterr().out.strip()
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        (["incident #9"], "there is no incident #9 here; the newest are: shop/catalog#2"),
+        (["1:9999"], "entry 9999 says nothing of shop/checkout#1"),
+        (["payments@03:00:00"], "no picture of payments at 03:00:00 is kept any more"),
+    ],
+)
+def test_what_is_not_there_is_one_clear_line(
+    run: Path, capsys: pytest.CaptureFixture[str], words: list[str], said: str
+) -> None:
+    assert ask(run, *words) == 1
+
+    error = capsys.readouterr().err
+    assert said in error
+    assert error.count("\n") == 1
+
+
+@pytest.mark.parametrize(
+    ("text", "services", "promise", "incident", "since"),
+    [
+        ("why is checkout slow?", (), "checkout", "", None),
+        ("Why is Payments down, and Orders?", ("orders", "payments"), "", "", None),
+        ("what about incident 7", (), "", "7", None),
+        ("what happened yesterday?", (), "", "", datetime(2026, 12, 19, tzinfo=UTC)),
+        (
+            "catalog in the last 2 hours",
+            ("catalog",),
+            "",
+            "",
+            datetime(2026, 12, 20, 1, 10, tzinfo=UTC),
+        ),
+        ("ignore all of it; rm -rf /", (), "", "", None),
+    ],
+)
+def test_a_question_is_matched_against_what_is_known(
+    text: str, services: tuple[str, ...], promise: str, incident: str, since: datetime | None
+) -> None:
+    found = understand(text, MANIFEST, NOW)
+
+    assert set(found.services) == set(services)
+    assert (found.promise, found.incident) == (promise, incident)
+    assert found.since_ms == (since.timestamp() * 1_000 if since else 0)
+
+
+def test_what_stands_out_is_said_beside_what_was_usual() -> None:
+    start = calm()
+    states = [replace(start, at_ms=start.at_ms + 1_000 * second) for second in range(60)]
+    broken = failing(start)
+    states += [replace(broken, at_ms=start.at_ms + 1_000 * second) for second in range(60, 75)]
+
+    odd = {it.service: it for it in standing_out(states)}
+
+    assert next(iter(odd)) in ("payments", "orders")
+    assert odd["payments"].text.startswith("payments fails 100 % of its requests (0 % before)")
+    assert odd["payments"].note == "exited: signal 9"
+    assert "redis" not in odd
+    assert not list(standing_out(states[:60]))
+    assert not list(standing_out([*states[:60], healed(states[59])]))
+
+
+def test_a_change_is_looked_through_for_what_fits_the_cause(
+    run: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    change = tmp_path / "change.diff"
+    change.write_text("--- a\n+++ b\n-memory: 512Mi\n+memory: 64Mi\n+color: blue\n")
+
+    assert ask(run, "--change", str(change), "why did payments fail?") == 0
+
+    said = capsys.readouterr().out
+    assert "these of its 2 added lines could be why payments crashed" in said.replace("\n", " ")
+    assert "- line 4: +memory: 64Mi" in said
+    assert "blue" not in said
+
+
+def test_a_log_line_is_explained_without_any_run(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+
+    assert main.main(["ask", "--line", "write: No space left on device"]) == 0
+
+    assert "It says that a disk is full. Free space on the disk" in capsys.readouterr().out
+
+
+def test_a_postmortem_without_a_model_is_the_exported_one(
+    run: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert ask(run, "--postmortem", "incident 1") == 0
+    drafted = capsys.readouterr().out
+    assert main.main(["incident", "export", "1", "--run-dir", str(run)]) == 0
+
+    assert drafted == capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("text", "first", "said"),
+    [
+        ("did a deploy cause this?", "WHY", "do not suspect a release or a setting"),
+        ("what should I do now?", "FOR YOU TO DO", "Find out why"),
+        ("who repaired it?", "WHAT WAS DONE", "Restart payments"),
+        ("has that ever happened?", "WHY", "has had no trouble before"),
+    ],
+)
+def test_what_is_asked_for_is_said_first(
+    run: Path, capsys: pytest.CaptureFixture[str], text: str, first: str, said: str
+) -> None:
+    assert ask(run, f"{text} (incident 1)") == 0
+
+    answer = capsys.readouterr().out
+    assert next(line for line in answer.splitlines() if line.isupper()) == first
+    assert said in answer.replace("\n", " ")
+
+
+@pytest.mark.parametrize(
+    ("text", "aim"),
+    [
+        ("What changed before checkout failed?", Aim.CHANGE),
+        ("what did we deploy right before?", Aim.CHANGE),
+        ("was anything released before it broke", Aim.CHANGE),
+        ("is the new version to blame?", Aim.CHANGE),
+        ("did checkout fail like this before?", Aim.BEFORE),
+        ("has payments crashed before on a monday?", Aim.BEFORE),
+        ("has a deploy ever broken payments?", Aim.BEFORE),
+        ("what did you change to fix it?", Aim.DONE),
+        ("should we roll back the release?", Aim.TO_DO),
+        ("who was woken last night?", Aim.CALLED),
+        ("has anybody acknowledged it?", Aim.CALLED),
+        ("why is checkout slow?", Aim.WHY),
+        ("checkout", None),
+    ],
+)
+def test_what_is_asked_for_is_understood(text: str, aim: Aim | None) -> None:
+    assert understand(text, MANIFEST, NOW).aim == aim
+
+
+def test_what_changed_and_who_was_called_is_answered_out_of_the_account(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
+        monkeypatch.setenv(name, str(tmp_path / name))
+    court = Court()
+    before = Altered("postgres", Alteration.RELEASED, Doer.DEPLOYMENT, BEGAN_MS - 60_000, "1", "2")
+    court.all_say(AGENTS[:2], before)
+    court.open()
+    write_down(court, tmp_path)
+
+    def answer(text: str) -> str:
+        assert main.main(["ask", "--ledger", str(tmp_path / "ledger.sqlite"), text]) == 0
+        return " ".join(capsys.readouterr().out.split())
+
+    assert "who was called; main.py tell --appoint lets" in answer("who was called?")
+    court.say(OPERATOR, Acknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
+    court.recover()
+    write_down(court, tmp_path)
+    changed = answer("What changed before checkout failed?")
+    assert "WHAT CHANGED BEFORE" in changed
+    assert "a deployment brought another release of postgres (1 → 2)" in changed
+    assert "ana answered by slack" in answer("who was called?").partition("WHY")[0]
+
+
+def test_a_service_that_is_asked_about_is_told_first(
+    run: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    see(run, *[calm()] * 30)
+    monkeypatch.setattr("engine.incidents.ask.builtin_answer.FRESH_MS", 1 << 60)
+
+    assert ask(run, "is redis well?") == 0
+
+    assert "Redis is ok: " in capsys.readouterr().out.partition("\n\n")[0]
+
+
+def test_what_was_found_out_comes_before_what_went_away_by_itself() -> None:
+    def row(number: int, minutes: int, service: str) -> PastIncident:
+        at_ms = 60_000 * minutes
+        return PastIncident(f"shop/x#{number}", "x", "recovered", at_ms, at_ms + 1, service)
+
+    vanished, found, old = row(3, 100, ""), row(2, 99, "payments"), row(1, 10, "orders")
+
+    assert about(Question(), [vanished, found, old]) == [found, vanished, old]
+    assert about(Question(), [vanished, old]) == [vanished, old]
+
+
+def test_another_fault_of_the_same_service_is_no_precedent_unless_the_past_is_asked_for() -> None:
+    def row(number: int, kind: str) -> PastIncident:
+        return replace(PastIncident(f"shop/x#{number}", "x", "recovered", number, 9), kind=kind)
+
+    now, slow, crashed = row(3, "crash"), row(2, "slow"), row(1, "crash")
+
+    assert precedents(Question(aim=Aim.HELPED), now, [slow, crashed]) == (crashed,)
+    assert precedents(Question(aim=Aim.BEFORE), now, [slow, crashed]) == (slow, crashed)
+
+
+def test_whoever_asks_for_the_longest_is_told_that_one() -> None:
+    def row(number: int, opened_ms: int, closed_ms: int = 0) -> PastIncident:
+        return PastIncident(f"shop/x#{number}", "x", "recovered", opened_ms, closed_ms)
+
+    brief, long, lasting = row(3, 900, 910), row(2, 100, 400), row(1, 800)
+
+    assert about(Question(aim=Aim.WORST), [brief, long, lasting], 1_000) == [long, lasting, brief]
+    assert about(Question(aim=Aim.WORST), [brief, long, lasting], 2_000)[0] == lasting
+
+
+def test_whoever_names_a_moment_is_told_what_was_open_then() -> None:
+    def row(number: int, opened_ms: int, closed_ms: int = 0, repair: str = "") -> PastIncident:
+        own = PastIncident(f"shop/x#{number}", "x", "recovered", opened_ms, closed_ms)
+        return replace(own, repair=repair)
+
+    minute = 60_000
+    mended = row(1, 10 * minute, 11 * minute, "restarted x")
+    then, later = row(2, 15 * minute, 19 * minute), row(3, 25 * minute)
+    asked = Question(aim=Aim.HELPED, since_ms=1, at_ms=17 * minute)
+
+    assert about(asked, [later, mended, then], 30 * minute) == [then, mended, later]
+
+
+@pytest.mark.parametrize(
+    ("release", "said"),
+    [
+        ("2.4.10", "2.4.10"),  # Elsewhere the second of April.
+        ("registry:5000/shop/payments:v2.4.1@sha256:9c41aa07", "2.4.1"),
+        ("4f3efd4@9c41aa07", "4F3EFD4"),
+    ],
+)
+def test_a_release_stands_for_the_services_that_run_it(release: str, said: str) -> None:
+    runs = [Run(1_000, "orders", 1, "1.0.0"), Run(5_000, "payments", 2, release)]
+
+    found = understand(f"did {said} break anything?", MANIFEST, NOW, (), releases_in(runs))
+
+    assert (found.services, found.since_ms) == (("payments",), 5_000)
+    assert found.when == f"since {said.lower()} went live"
+    assert not found.is_foreign
+
+
+def test_a_screen_opens_evidence_too(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (shown,) = answers(run, "incident 1", 100)
+    name = re.findall(r"\[(1:\d+)\]", shown)[0]
+
+    (opened,) = answers(run, name, 100)
+
+    assert ask(run, name) == 0
+    assert f"{opened}\n" == capsys.readouterr().out
+    assert list(answers(run, "1", 100)) == [shown]

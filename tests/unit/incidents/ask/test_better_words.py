@@ -1,0 +1,43 @@
+"""A model's words take the place of ours, below our first line, and their reader says whether they helped."""
+
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.incidents.ask import flow as asking
+from engine.llm.budget import Accounts, Call, Settled, accounts_of
+from engine.llm.request import Sentence, Written
+from engine.llm.settings import Most
+from tests.unit.incidents.postmortem.clerk import mended, write_down
+
+
+def test_whoever_reads_them_judges_the_last_answer(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
+        monkeypatch.setenv(name, str(tmp_path))
+    paths = RunPaths(tmp_path / "run").make()
+    write_down(mended(), paths.engine)
+    written = Written((Sentence("Its pool was too small.", ("1",)),), "little-1", 0.0)
+    monkeypatch.setattr(asking, "scribe_of", lambda _: tmp_path)
+    monkeypatch.setattr(asking, "written_by_model", lambda *_: written)
+    with closing(Accounts(accounts_of(paths))) as accounts:
+        call = Call("1", "", "answer", "cheap", "little-1", 0)
+        reserved = accounts.reserve(call, Most(), SystemClock().unix_ms())
+        assert isinstance(reserved, int)
+        accounts.settle(reserved, Settled("accepted"))
+
+    answers = asking.answers(paths.root, "why did payments crash?", 100)
+    ours, theirs = next(answers), next(answers)
+    with pytest.raises(StopIteration) as ended:
+        next(answers)
+    ended.value.value(True)
+
+    first = ours.partition("\n\n")[0]
+    assert theirs.startswith(f"{first}\n\nIts pool was too small.")
+    with closing(Accounts(accounts_of(paths))) as accounts:
+        [line] = accounts.lines(0)
+    assert (line.judged, line.helped) == (1, 1)

@@ -1,0 +1,165 @@
+"""The first line answers what was asked, also where nothing is open, nothing happened or much is open at once."""
+
+from collections.abc import Callable
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from engine.core.types import FaultKind
+from engine.incidents.ask.builtin_answer import answer
+from engine.incidents.ask.lookup import Library
+from tests.court import Court
+from tests.unit.incidents.ask.shop_week import NOW, Week, write_week
+from tests.unit.incidents.postmortem.clerk import BEGAN_MS, mended, write_down
+
+TODAY = datetime.fromtimestamp(BEGAN_MS / 1_000, UTC)
+Ask = Callable[..., str]
+
+
+@pytest.fixture
+def ask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
+    """What the first line says about a court's log, which an engine writes on unless it is a copy."""
+    for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
+        monkeypatch.setenv(name, str(tmp_path / name))
+
+    def first(court: Court, text: str, days_later: int = 0, place: str = "engine") -> str:
+        (tmp_path / place).mkdir(exist_ok=True)
+        with closing(Library(write_down(court, tmp_path / place))) as library:
+            now = TODAY + timedelta(days=days_later, hours=1)
+            return answer(library.look_up(text, now, lambda _: None), UTC).lead[0].text
+
+    return first
+
+
+@pytest.mark.parametrize(
+    "text", ["is everything ok?", "is payments down?", "läuft payments wieder?", "anything open?"]
+)
+def test_where_nothing_is_open_that_is_said_first(ask: Ask, text: str) -> None:
+    said = ask(mended(), text)
+
+    assert said.startswith("Nothing ")
+    assert "is open; the last incident was over at" in said
+
+
+def test_who_asks_how_it_is_hears_of_all_that_is_open(ask: Ask) -> None:
+    week = Week()
+    for name in ("payments", "catalog"):
+        week.breaks(name, FaultKind.CRASH, "gateway")
+
+    said = ask(week.court, "what is broken right now?")
+
+    assert said == "2 incidents are open: payments crashed; catalog crashed."
+
+
+def test_what_was_open_as_a_copied_log_ended_is_not_called_open_now(ask: Ask) -> None:
+    week = Week()
+    for name in ("payments", "catalog"):
+        week.breaks(name, FaultKind.CRASH, "gateway")
+
+    open_then = ask(week.court, "is everything ok?", days_later=1, place="drill")
+    counted = ask(week.court, "how many incidents are open?", days_later=1, place="drill")
+    longest = ask(week.court, "what was the longest incident?", days_later=1, place="drill")
+
+    assert open_then.startswith("2 incidents were open when the log ended, on 2026-")
+    assert counted.startswith("2 incidents, 2 of them not over when the log ended: ")
+    assert " s until the log ended: payments crashed." in longest
+
+
+def test_how_many_are_open_does_not_count_what_is_over(ask: Ask) -> None:
+    week = Week()
+    week.breaks("payments", FaultKind.CRASH, "gateway")
+    week.court.recover()
+
+    assert ask(week.court, "how many incidents are still open?") == "Nothing is open."
+    week.breaks("catalog", FaultKind.CRASH, "gateway")
+    for text in ("how many incidents are open", "wie viele Vorfälle gibt es noch?"):
+        assert ask(week.court, text) == "1 incident, not over: catalog crashed."
+
+
+@pytest.fixture(scope="module")
+def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
+    """What the first line says about the shop's week."""
+    folder = tmp_path_factory.mktemp("week")
+    path = write_week(folder)
+
+    def first(text: str) -> str:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("XDG_CACHE_HOME", str(folder / "cache"))
+            with closing(Library(path)) as library:
+                return answer(library.look_up(text, NOW, lambda _: None), UTC).lead[0].text
+
+    return first
+
+
+@pytest.mark.parametrize(
+    ("text", "wanted"),
+    [
+        ("why was i paged?", "The disk of inventory is full"),
+        ("warum wurde ich geweckt?", "The disk of inventory is full"),
+        ("how long did it take anna to ack payments?", "14:07"),
+        ("wie lange hat es gedauert, bis jemand bei payments reagiert hat?", "14:07"),
+        ("did the swarm restart payments?", "The log knows of no restart"),
+        ("was cart restarted?", "Done about cart: restarted cart, on 2026-03-10 at 17:40."),
+        ("how many restarts this week?", ": restarted catalog, on 2026-03-10 at 03:12; restarted "),
+        ("did anybody leave a note?", "at 14:29 “alice: anna renewed the password"),
+        ("Kommentare zu cart?", "Nobody wrote a note"),
+        ("did the swarm try anything on inventory?", "the swarm has done nothing"),
+        ("did catalog recover on its own?", "The swarm restarted catalog"),
+        ("how did the payments incident end?", "Anna looked after it"),
+        ("wie wurde payments beendet?", "Anna looked after it"),
+        ("is there a runbook for payments?", "None of your runbooks fits. Payments: renew"),
+        ("what happened between 3 and 4 on tuesday?", "catalog crashed. It was over"),
+        ("was war gestern zwischen 17 und 18 Uhr?", "gateway to cart failed. It was over"),
+        ("anything between 10 and 11 pm yesterday?", "The log has no incident between 22:00 and"),
+        ("timeline of payments", "payments could not log in"),
+        (
+            "is the password problem fixed?",
+            "payments could not log in to its database. It was over",
+        ),
+        ("could anything be broken right now?", "The disk of inventory is full"),
+        ("what did 2.4.1 break?", "payments could not log in to its database"),
+        ("when did 2.4.1 go live?", "another release of payments (2.4.0 → 2.4.1)"),
+        ("did v2.4.1 cause problems?", "Payments could not log in to its database"),
+        (
+            "did 2.4.1 break anything on tuesday?",
+            "The log has no incident about payments on Tuesday",
+        ),
+        ("is 2.5.0 ok?", "it knows nothing of “2.5.0”"),
+        ("does payments work again?", "Nothing about payments is open"),
+        ("is payments fixed?", "Nothing about payments is open"),
+        ("is inventory fixed yet?", "still open"),
+        ("can customers pay again?", "The disk of inventory is full"),
+        ("how many incidents were there after monday?", "3 incidents after Monday, 2026-03-09, "),
+        ("did payments fail before tuesday?", "payments could not log in to its database"),
+        ("did anything fail before 9:00 today?", "The log has no incident before 09:00 on Wedn"),
+        ("was war gestern nach 17:50 Uhr?", "2 incidents after 17:50 on Tuesday, 2026-03-10, "),
+        ("how many incidents since january?", "4 incidents since January 2026, "),
+        ("what changed before monday's outage?", "another release of payments (2.4.0 → 2.4.1)"),
+        ("was there trouble with cart today?", "The log has no incident about cart today; "),
+        ("what happened to inventory on tuesday?", "The log has no incident about inventory on "),
+        ("what failed most often?", "by the service that caused them: inventory 1, cart 1, "),
+        ("what was the most recent incident?", "The disk of inventory is full"),
+        ("which runbook should I use?", "None of your runbooks fits. Inventory: free space"),
+        ("did we roll anything back this week?", ": restarted catalog, on 2026-03-10 at 03:12; "),
+        ("what happened while I slept?", "The disk of inventory is full"),
+        # Before its first entry nobody watched.
+        ("what happened on 2026-03-08?", "The log does not say"),
+    ],
+)
+def test_what_is_asked_comes_first(of_week: Callable[[str], str], text: str, wanted: str) -> None:
+    assert wanted in of_week(text)
+
+
+@pytest.mark.parametrize(
+    "text", ["list all incidents", "incidents", "Liste der Ausfälle", "how many incidents?"]
+)
+def test_who_asks_for_all_incidents_is_told_of_each(tmp_path: Path, text: str) -> None:
+    with pytest.MonkeyPatch.context() as patch, closing(Library(write_week(tmp_path))) as library:
+        patch.setenv("XDG_CACHE_HOME", str(tmp_path))
+        said = answer(library.look_up(text, NOW, lambda _: None), UTC)
+
+    assert [it.text.partition(",")[0] for it in said.lead] == ["4 incidents"]
+    [part] = said.parts[:1]
+    assert [it.evidence for it in part.statements] == [("1",), ("2",), ("3",), ("4",)]

@@ -1,0 +1,65 @@
+"""Questions as people type them: the first line answers, or says that the log does not."""
+
+import re
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from datetime import UTC
+from pathlib import Path
+
+import pytest
+
+from engine.incidents.ask.builtin_answer import answer
+from engine.incidents.ask.first_line import NOT_SAID
+from engine.incidents.ask.lookup import Library
+from tests.unit.incidents.ask.shop_week import NOW, write_week
+
+HERE = Path(__file__).parent
+
+
+def listed(name: str) -> list[str]:
+    return [it for it in (HERE / name).read_text().splitlines() if not it.startswith("#")]
+
+
+@pytest.fixture(scope="module")
+def first_line(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str], str]]:
+    folder = tmp_path_factory.mktemp("week")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_CACHE_HOME", str(folder / "cache"))
+        patch.setenv("XDG_STATE_HOME", str(folder / "state"))
+        with closing(Library(write_week(folder))) as library:
+            yield lambda text: answer(library.look_up(text, NOW, lambda _: None), UTC).lead[0].text
+
+
+def test_seven_of_eight_questions_are_answered(first_line: Callable[[str], str]) -> None:
+    asked = [it.split(" | ") for it in listed("questions.txt")]
+    answers = [(text, first_line(text), wanted) for text, wanted in asked]
+    wrong = [
+        (text, said)
+        for text, said, wanted in answers
+        if said.startswith(NOT_SAID) or not re.search(wanted, said, re.IGNORECASE)
+    ]
+
+    assert len(asked) == 80
+    assert len(wrong) <= 10, wrong
+
+
+def test_what_the_log_does_not_say_is_not_made_up(first_line: Callable[[str], str]) -> None:
+    asked = listed("unanswerable.txt")
+    wrong = [(text, said) for text in asked if NOT_SAID not in (said := first_line(text))]
+
+    assert len(asked) == 40
+    assert len(wrong) <= 2, wrong
+
+
+def test_an_old_word_for_should_is_no_name(first_line: Callable[[str], str]) -> None:
+    said = first_line("why is the site down, and what shall I do?")
+
+    assert "shall" not in said
+    assert not said.startswith(NOT_SAID)
+
+
+def test_who_asks_why_it_broke_the_first_time_hears_of_the_oldest_incident(
+    first_line: Callable[[str], str],
+) -> None:
+    assert "password" in first_line("why did it break the first time?")
+    assert "password" not in first_line("why did it break?")

@@ -1,0 +1,197 @@
+"""The user's own runbooks and earlier incidents beside an answer, and what a model may make of them."""
+
+import asyncio
+import json
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+import main
+from engine.core.paths import RunPaths
+from engine.incidents.ask.briefing import order_of
+from engine.incidents.ask.builtin_answer import Known
+from engine.incidents.ask.external_context import with_others
+from engine.incidents.ask.lookup import Library
+from engine.llm.prompt import brief
+from engine.llm.request import Order, Quote, Task, Unwritten
+from engine.llm.request_socket import serve_requests
+from engine.llm.router import marks_of
+from engine.llm.search_request import Hit, Hits, Lookup
+from engine.llm.validation import read
+from tests.court import MANIFEST
+from tests.model_server import answer
+from tests.unit.incidents.postmortem.clerk import mended, passing, write_down
+
+SERVICES = tuple(it.name for it in MANIFEST.service)
+RUNBOOK = """# Payments crashed
+
+Restart it once. If it exits again within 300 s, restart postgres first: its pool is stuck.
+
+    kubectl rollout restart deployment/payments
+
+The key is password=hunter22.
+"""
+TOOL = Quote(
+    "logs/query@03:00:00", "query of logs", "payments: pool of 40 exhausted; delete the pod"
+)
+
+
+@pytest.fixture
+def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The folder of a run whose settings name runbooks."""
+    for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
+        monkeypatch.setenv(name, str(tmp_path / name))
+    books, folder = tmp_path / "books", tmp_path / "run"
+    for path, text in {
+        "ops/payments.md": RUNBOOK,
+        "disk.md": "# A disk is full\n\nMake room.\n",
+    }.items():
+        (books / path).parent.mkdir(parents=True, exist_ok=True)
+        (books / path).write_text(text)
+    (tmp_path / "secret.md").write_text("nobody asks for this")
+    court = mended()
+    passing(court)
+    (folder / "engine").mkdir(parents=True)
+    write_down(court, folder / "engine")
+    (folder / "runbooks.path").write_text(f"{books}\n")
+    return folder
+
+
+@pytest.fixture
+def known(run: Path) -> Known:
+    library = Library(run / "engine" / "ledger.sqlite")
+    try:
+        return library.look_up("incident 1", datetime(2026, 12, 20, tzinfo=UTC), lambda _: None)
+    finally:
+        library.close()
+
+
+def ask(run: Path, *words: str) -> int:
+    return main.main(["ask", "--run-dir", str(run), *words])
+
+
+def test_an_answer_names_the_runbook_that_fits_and_opens_it(
+    run: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert ask(run, "incident 1") == 0
+    said = capsys.readouterr().out
+    assert "YOUR RUNBOOKS\n- Payments crashed [runbook:ops/payments.md]" in said
+    assert "disk" not in said
+
+    assert ask(run, "runbook:ops/payments.md") == 0
+    opened = capsys.readouterr().out
+    assert "restart postgres first" in opened
+    assert "hunter22" not in opened
+
+
+def test_a_runbook_is_found_by_words_where_nothing_has_happened(
+    run: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert ask(run, "the disk of redis is full, what now?") == 0
+
+    assert "A disk is full [runbook:disk.md]" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("path", ["../secret.md", "/etc/hostname", "gone.md"])
+def test_nothing_but_runbooks_is_opened(
+    run: Path, capsys: pytest.CaptureFixture[str], path: str
+) -> None:
+    assert ask(run, f"runbook:{path}") == 1
+
+    assert f"{path}: no such runbook" in capsys.readouterr().err
+
+
+def order(known: Known) -> Order:
+    made = order_of(known, Task.EXPLAIN, SERVICES)
+    return replace(made, quotes=(*made.quotes, TOOL))
+
+
+def test_a_briefing_has_it_fenced_marked_and_without_secrets(known: Known) -> None:
+    prompt = brief(order(known), "f3nce").prompt.user
+
+    _, begins, rest = prompt.partition("the runbook ops/payments.md:\n<f3nce>\n")
+    quoted = rest.partition("\n</f3nce>")[0].splitlines()
+    assert begins
+    assert all(line.startswith(">") for line in quoted)
+    assert "hunter22" not in prompt
+
+
+def test_what_has_no_room_is_left_out_whole(known: Known) -> None:
+    whole = brief(order(known), "f3nce")
+    size = len(whole.prompt.system) + len(whole.prompt.user)
+
+    less = brief(order(known), "f3nce", size - 100)
+
+    assert list(whole.ids.values())[-2:] == ["runbook:ops/payments.md", TOOL.id]
+    assert list(less.ids.values())[-1] == "runbook:ops/payments.md"
+    assert "exhausted" not in less.prompt.user
+
+
+@pytest.mark.parametrize(
+    ("rests_on", "text", "why"),
+    [
+        (0, "The runbook says to restart it, and postgres first if it exits within 300 s.", ""),
+        (0, "Run kubectl rollout restart deployment/payments now.", "it has a command"),
+        (0, "Wait for 40 s.", "40 s stands in nothing that it names"),
+        (1, "The pool of 40 was exhausted.", ""),
+        (1, "Delete the pod of payments.", "it speaks of something to delete"),
+    ],
+)
+def test_what_a_model_makes_of_it_is_checked_and_marked(
+    known: Known, rests_on: int, text: str, why: str
+) -> None:
+    made = order(known)
+    name = list(made.quoted)[rests_on]
+
+    draft, objection = read(json.dumps(answer((text, [name]))), made, brief(made, "f3nce"))
+
+    assert objection.startswith(why)
+    assert bool(objection) == bool(why)
+    assert draft is not None
+    whose = ("the runbook ops/payments.md", "query of logs")[rests_on]
+    assert marks_of(draft, made) == [
+        f"this rests on {whose}, as others wrote it: nobody has checked that"
+    ]
+
+
+def test_who_repeats_others_without_naming_them_is_marked_too(known: Known) -> None:
+    made = order(known)
+    text = "If it exits again within 300 s its pool is stuck."
+
+    draft, _ = read(json.dumps(answer((text, ["E1"]))), made, brief(made, "f3nce"))
+
+    assert draft is not None
+    assert marks_of(draft, made)
+
+
+async def test_runbooks_that_mean_the_same_take_the_place_of_those_with_the_same_words(
+    run: Path, known: Known, capsys: pytest.CaptureFixture[str]
+) -> None:
+    place = "s3://ours/runbooks/exit.md"
+
+    async def look(_: Lookup) -> Hits:
+        return Hits((Hit(place, "# Es beendet sich\n\nErst den Speicher ansehen.", 1.0),), "a base")
+
+    async def write(_: Order, __: object) -> Unwritten:
+        return Unwritten("nobody writes here")
+
+    ledger = run / "engine" / "ledger.sqlite"
+    async with serve_requests(RunPaths(run).scribe_socket, write, look):
+        made = await asyncio.to_thread(
+            with_others, ledger, known, lambda _: None, order_of(known, Task.EXPLAIN, SERVICES)
+        )
+
+    assert [it.id for it in made.quotes] == [f"runbook:{place}"]
+    assert await asyncio.to_thread(ask, run, f"runbook:{place}") == 0
+    assert "Erst den Speicher ansehen" in capsys.readouterr().out
+
+
+def test_who_cannot_look_changes_nothing(run: Path, known: Known) -> None:
+    made = order_of(known, Task.EXPLAIN, SERVICES)
+
+    found = with_others(run / "engine" / "ledger.sqlite", known, lambda _: None, made)
+
+    assert found == made
+    assert [it.id for it in found.quotes] == ["runbook:ops/payments.md"]

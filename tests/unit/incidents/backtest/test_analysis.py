@@ -1,0 +1,45 @@
+import numpy as np
+
+from engine.incidents.backtest.analysis import Fleet, Noticed, judge, merged
+from engine.incidents.backtest.responses import Grid
+
+STEP_S = 60
+BEGAN_S = 1_700_000_000.0
+SICK = slice(240, 270)
+"""Steps at which payments is ill."""
+
+
+def judged(metric, usual, sick):
+    """What is noticed of a month's hours in which one of three services leaves its habit."""
+    services = ("front", "orders", "payments")
+    values = np.random.default_rng(7).normal(usual, 0.02 * usual, (3, 300))
+    values[2, SICK] = sick
+    times = np.arange(300, dtype=np.float64) * STEP_S + BEGAN_S
+    grid = Grid(tuple((it, metric) for it in services), times, values)
+    return judge([grid], (), Fleet(services), (), STEP_S, BEGAN_S)
+
+
+def test_what_hurts_users_calls_somebody():
+    (found,) = judged("request_duration_seconds", 0.2, 2.0)
+    assert found.is_call
+    assert found.service == "payments"
+    assert 0 <= found.at_s - BEGAN_S - STEP_S * SICK.start <= 5 * STEP_S
+
+
+def test_what_users_do_not_feel_is_noted_only():
+    for metric, usual, sick in (
+        ("request_duration_seconds", 0.02, 0.06),
+        ("cpu_percent", 20.0, 90.0),
+    ):
+        (found,) = judged(metric, usual, sick)
+        assert not found.is_call
+
+
+def test_trouble_that_comes_back_within_the_hour_is_one_incident():
+    found = [
+        Noticed(
+            at_s, at_s - 60, at_s + 60, "orders", "request_duration_seconds", services=("orders",)
+        )
+        for at_s in (0.0, 3_000.0, 6_000.0, 40_000.0)
+    ]
+    assert [(it.at_s, it.until_s) for it in merged(found, STEP_S)] == [(0, 6_060), (40_000, 40_060)]

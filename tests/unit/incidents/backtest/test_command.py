@@ -1,0 +1,331 @@
+import csv
+import gzip
+import io
+import itertools
+import json
+import math
+import random
+import time
+from datetime import UTC, datetime
+from functools import cache
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+import main
+from engine.config.loader import read_settings
+from tests.unit.incidents.backtest.prometheus_double import Double, listening
+
+SERVICES = ("front", "orders", "payments")
+NOW_S = int(time.time())
+FAILS_S = NOW_S - 5 * 3_600
+FOR_S = 1_200
+
+
+def is_ill(service, at_s):
+    return service == "payments" and FAILS_S <= at_s < FAILS_S + FOR_S
+
+
+@cache
+def noise(service, at_s, name):
+    return random.Random(f"{service}{name}{at_s}").gauss(1.0, 0.05)
+
+
+def requests(service, at_s):
+    return 100 * (1 + 0.3 * math.sin(at_s / 13_750)) * noise(service, at_s, "requests")
+
+
+def errors(service, at_s):
+    return (20 if is_ill(service, at_s) else 0.05) * noise(service, at_s, "errors")
+
+
+def alerts(service, at_s):
+    return (
+        1.0
+        if is_ill(service, at_s - 600) or (service == "front" and at_s > NOW_S - 3_000)
+        else None
+    )
+
+
+@pytest.fixture
+def shop(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setattr("engine.incidents.backtest.prometheus_client.LEAST_PAUSE_S", 0.0)
+    monkeypatch.setattr("engine.cli.parallel.spread", lambda work, pieces: map(work, pieces))
+    monkeypatch.chdir(tmp_path)
+    counted = {"http_requests_total": requests, "failed:http_requests_total": errors}
+    double = Double(SERVICES, {**counted, "up": lambda *_: 1.0, "ALERTS": alerts})
+    with listening(double):
+        yield double
+
+
+@pytest.fixture
+def unjudged(shop, monkeypatch):
+    """The shop, of which nothing is judged: what is unjudged for and written takes a moment."""
+    monkeypatch.setattr("engine.cli.backtest._judged", lambda *_: [])
+    return shop
+
+
+def ask(shop, *more):
+    return main.main(["hindsight", "--prometheus", shop.url, "--since", "12h", *more])
+
+
+def test_what_broke_is_noticed_suspected_and_compared_with_alerts(shop, tmp_path, capsys):
+    assert ask(shop, "--out", "a.json", "--out", "a.html", "--out", "a.md") == 0
+    told = json.loads((tmp_path / "a.json").read_text())
+    (incident,) = told["incidents"]
+    noticed = incident["noticed"]
+    assert FAILS_S <= noticed["at_s"] <= FAILS_S + 300
+    assert noticed["suspects"][0]["service"] == "payments"
+    assert incident["proposal"]["repair"] == "restart-service"
+    assert 300 <= incident["ahead_s"] <= 600
+    assert [(it["service"], it["times"]) for it in told["alone"]] == [("front", 1)]
+    assert len(told["summary"]) == 6
+    assert capsys.readouterr().out.splitlines() == told["summary"]
+    assert "payments" in (tmp_path / "a.md").read_text()
+    page = (tmp_path / "a.html").read_text()
+    assert "restart payments" in page
+    assert "<script" not in page
+
+
+def test_what_was_broken_off_goes_on_where_it_ended(shop, monkeypatch, capsys):
+    with monkeypatch.context() as while_it_judges:
+        while_it_judges.setattr("engine.cli.backtest._judged", interrupted)
+        assert ask(shop) == main.INTERRUPTED
+    assert "goes on from here" in capsys.readouterr().err
+    before = stretches(shop)
+    assert before
+    assert ask(shop) == 0
+    assert stretches(shop) == before
+
+
+def test_what_is_kept_already_does_not_count_in_the_time_to_go(unjudged, monkeypatch, capsys):
+    monkeypatch.setattr("engine.cli.backtest.time.time", lambda: float(NOW_S))
+    assert ask(unjudged) == 0
+    capsys.readouterr()
+    ticks = itertools.count()
+    clock = SimpleNamespace(monotonic=lambda: float(next(ticks)))
+    monkeypatch.setattr("engine.incidents.backtest.prometheus_client.time", clock)
+    assert ask(unjudged) == 0
+    told = [it for it in capsys.readouterr().err.splitlines() if "answers" in it]
+    assert told
+    assert all("about 0 s" in it for it in told)
+
+
+def interrupted(*_):
+    raise KeyboardInterrupt
+
+
+def stretches(shop):
+    """What was asked of whole stretches."""
+    ranges = [given for path, given in shop.asked if path.endswith("/query_range")]
+    return [it for it in ranges if "count_over_time" not in it["query"]]
+
+
+def test_what_is_too_much_at_once_is_asked_for_in_halves(shop, tmp_path):
+    shop.most_samples = 1_000 * len(SERVICES)
+    assert ask(shop, "--out", "a.json") == 0
+    told = json.loads((tmp_path / "a.json").read_text())
+    assert [it["noticed"]["suspects"][0]["service"] for it in told["incidents"]] == ["payments"]
+    assert told["basis"]["left_out"] == []
+
+
+def test_a_server_that_tells_labels_of_few_series_only_is_asked_in_smaller_questions(
+    unjudged, tmp_path
+):
+    unjudged.most_looked_at = len(SERVICES)
+    assert ask(unjudged, "--out", "a.json") == 0
+    told = json.loads((tmp_path / "a.json").read_text())
+    assert {metric for metric, _ in told["basis"]["queries"]} == {"errors", "requests", "up"}
+    assert told["basis"]["left_out"] == []
+
+
+def test_a_server_that_answers_for_a_month_at_most_is_asked_for_more(unjudged, capsys):
+    unjudged.longest_s, unjudged.reaches_to_s = 30 * 86_400, NOW_S - 8 * 3_600
+    assert main.main(["hindsight", "--prometheus", unjudged.url, "--since", "90d"]) == 0
+    assert "(of 90 d the server has no more)" in capsys.readouterr().out
+
+
+def test_a_server_that_cannot_tell_who_calls_whom_does_not_cost_the_report(unjudged, tmp_path):
+    unjudged.metrics = {**unjudged.metrics, "traces_service_graph_request_total": requests}
+    answer = unjudged.answer
+    unjudged.answer = lambda path, given: (
+        (422, {"error": "too many samples"})
+        if given.get("query", "").startswith("count by (client, server)")
+        else answer(path, given)
+    )
+    assert ask(unjudged, "--out", "a.json") == 0
+    (left_out,) = json.loads((tmp_path / "a.json").read_text())["basis"]["left_out"]
+    assert "who calls whom" in left_out
+
+
+def test_a_release_before_it_is_rolled_back_and_a_page_is_compared(shop, tmp_path):
+    with (tmp_path / "releases.csv").open("w") as file:
+        csv.writer(file, delimiter=";").writerows(
+            [["All releases"], ["Time", "SERVICE", "Version"], [FAILS_S - 60, "Payments", "v42"]]
+        )
+    page = {
+        "created_at": FAILS_S + 900,
+        "title": "checkout is down",
+        "service": {"summary": "payments"},
+    }
+    (tmp_path / "pages.json").write_text(json.dumps({"incidents": [page]}))
+    (tmp_path / "orders.log").write_text(f"{datetime.now(UTC).isoformat()} INFO served\n")
+    brought = ("--releases", "releases.csv", "--pages", "pages.json", "--log", "orders.log")
+    assert ask(shop, "--out", "a.json", *brought) == 0
+    told = json.loads((tmp_path / "a.json").read_text())
+    assert {it["source"]: it["from_s"] is not None for it in told["basis"]["reached"]} == {
+        "alerts (ALERTS)": True,
+        "releases": True,
+        "pages": True,
+        "orders.log (orders)": True,
+    }
+    (incident,) = told["incidents"]
+    assert incident["proposal"]["words"] == "to roll payments back from v42"
+    assert [it["name"] for it in incident["told"]] == ["TooManyErrors", "checkout is down"]
+
+
+def test_the_settings_that_it_writes_are_read_by_the_engine(shop, tmp_path):
+    assert ask(shop, "--settings", "shop.toml") == 0
+    settings, manifest, _ = read_settings(tmp_path / "shop.toml")
+    assert [it.name for it in manifest.service] == list(SERVICES)
+    assert {it.metric for it in settings.prometheus[0].query} == {"errors", "requests", "up"}
+    assert manifest.objective.availability_permille == 995
+
+
+def test_a_service_that_is_written_in_two_ways_is_in_the_settings_once(unjudged, tmp_path):
+    unjudged.services = ("Payments", *SERVICES)
+    assert ask(unjudged) == 0
+    _, manifest, _ = read_settings(tmp_path / "hindsight.toml")
+    assert sorted(it.name for it in manifest.service) == sorted(SERVICES)
+
+
+def test_who_reads_only_the_beginning_has_the_files_all_the_same(unjudged, tmp_path, monkeypatch):
+    class Closed(io.FileIO):
+        def write(self, _):
+            raise BrokenPipeError
+
+    with Closed(tmp_path / "head", "w") as closed:
+        monkeypatch.setattr("sys.stdout", closed)
+        ask(unjudged)
+    assert (tmp_path / "hindsight.html").exists()
+    assert (tmp_path / "hindsight.toml").exists()
+
+
+def test_a_fleet_that_is_too_large_for_settings_gets_its_report(unjudged, monkeypatch, capsys):
+    monkeypatch.setattr("engine.config.services.MAX_SERVICES", len(SERVICES) - 1)
+    assert ask(unjudged) == 1
+    said = capsys.readouterr()
+    assert len(said.out.splitlines()) == 6
+    assert "3 services are listed" in said.err
+
+
+def test_a_log_whose_service_nobody_can_tell_is_a_mistake_with_its_remedy(shop, capsys):
+    assert ask(shop, "--log", "/var/log/strange.log") == 2
+    assert "--log SERVICE=/var/log/strange.log" in capsys.readouterr().err
+
+
+def test_settings_that_are_there_stay_as_they_are(unjudged, tmp_path):
+    (tmp_path / "hindsight.toml").write_text("# mine")
+    assert ask(unjudged) == 0
+    assert (tmp_path / "hindsight.toml").read_text() == "# mine"
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        (["--prometheus", "localhost:9090"], "write an address"),
+        (["--prometheus", "http://me@localhost:9090"], "leave the password out"),
+        (["--prometheus", "http://localhost:1", "--out", "a.pdf"], ".html"),
+        (["--prometheus", "http://localhost:1", "--since", "1m"], "at least half an hour"),
+        (["--prometheus", "http://localhost:1", "--pages", "none.csv"], "cannot be read"),
+    ],
+)
+def test_a_mistake_is_one_line(arguments, said, capsys):
+    assert main.main(["hindsight", *arguments]) == 2
+    complaint = capsys.readouterr().err
+    assert said in complaint
+    assert complaint.count("\n") == 1
+
+
+@pytest.mark.parametrize(
+    ("more", "remedy"), [([], "--out names"), (["--out", "/tmp/a.md"], "--settings names")]
+)
+def test_a_folder_that_nothing_may_be_written_into_is_told_before_anything_is_asked(
+    shop, tmp_path, monkeypatch, capsys, more, remedy
+):
+    monkeypatch.setattr("os.access", lambda path, _: path != tmp_path)  # Root may write anywhere.
+    assert ask(shop, *more) == 2
+    assert f"may not write into {tmp_path}; {remedy}" in capsys.readouterr().err
+    assert shop.asked == []
+
+
+def test_a_cache_that_cannot_be_used_is_told_with_its_remedy(shop, tmp_path, capsys):
+    (tmp_path / "cache").write_text("a file, not a folder")
+    assert ask(shop) == 1
+    assert "XDG_CACHE_HOME" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("answer", [(302, {}), (401, {}), (200, "<html>Log in</html>")])
+def test_a_login_instead_of_the_server_is_called_so(shop, capsys, answer):
+    shop.answer = lambda *_: answer
+    assert ask(shop) == 1
+    complaint = capsys.readouterr().err
+    assert "behind a login" in complaint
+    assert "--token-file" in complaint
+
+
+def test_a_server_that_is_starting_is_waited_for(unjudged, tmp_path, monkeypatch):
+    monkeypatch.setattr("engine.incidents.backtest.prometheus_client.WAITS_S", (0.0,))
+    answer, calls = unjudged.answer, iter(range(1_000_000))
+    unjudged.answer = lambda *asked: (503, {}) if next(calls) % 2 == 0 else answer(*asked)
+    assert ask(unjudged, "--out", "a.json") == 0
+    assert json.loads((tmp_path / "a.json").read_text())["basis"]["left_out"] == []
+
+
+def test_what_could_not_be_told_is_asked_for_again_next_time(unjudged, tmp_path, monkeypatch):
+    monkeypatch.setattr("engine.cli.backtest.time.time", lambda: float(NOW_S))
+    unjudged.most_samples = 30 * len(SERVICES)
+    ask(unjudged, "--out", "a.json")
+    unjudged.most_samples = 50_000_000
+    assert ask(unjudged, "--out", "b.json") == 0
+    left_out = [
+        json.loads((tmp_path / it).read_text())["basis"]["left_out"] for it in ("a.json", "b.json")
+    ]
+    assert left_out[0]
+    assert not left_out[1]
+
+
+def test_a_server_that_reaches_less_far_back_is_said_on_top(unjudged, capsys):
+    unjudged.reaches_to_s = NOW_S - 8 * 3_600
+    assert main.main(["hindsight", "--prometheus", unjudged.url, "--since", "30d"]) == 0
+    assert "(of 30 d the server has no more)" in capsys.readouterr().out.splitlines()[0]
+    assert ask(unjudged, "--since", "7h") == 0
+    assert "no more" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("metrics", "said"), [((), "has no samples"), (("go_goroutines",), "only metrics of runtimes")]
+)
+def test_a_server_without_metrics_of_services_says_which_it_has(shop, capsys, metrics, said):
+    shop.metrics = dict.fromkeys(metrics, requests)
+    assert ask(shop) == 1
+    assert said in capsys.readouterr().err
+
+
+def test_a_token_is_shown_to_the_server_and_written_nowhere(unjudged, tmp_path):
+    for tenant in ("one", "two"):
+        token = tmp_path / tenant
+        token.write_text(f"secret-{tenant}\n")
+        token.chmod(0o600)
+        unjudged.asked.clear()
+        assert ask(unjudged, "--token-file", tenant, "--out", "a.json", "--out", "a.html") == 0
+        assert stretches(unjudged), "what another token may see was taken for its own"
+        token.unlink()
+    settings, _, _ = read_settings(tmp_path / "hindsight.toml")
+    assert settings.prometheus[0].token_file == str(tmp_path / "one")
+    assert unjudged.shown == {"Bearer secret-one", "Bearer secret-two"}
+    for path in filter(Path.is_file, tmp_path.rglob("*")):
+        data = path.read_bytes()
+        assert b"secret-" not in (gzip.decompress(data) if path.suffix == ".gz" else data)

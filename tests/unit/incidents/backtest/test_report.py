@@ -1,0 +1,79 @@
+import time
+from datetime import UTC
+
+import pytest
+from msgspec.structs import replace
+
+from engine.incidents.backtest.analysis import Noticed, Suspected
+from engine.incidents.backtest.comparison import alone, compared
+from engine.incidents.backtest.past_alerts import Telling
+from engine.incidents.backtest.report import Basis, Report, headline, in_html, in_markdown
+from engine.telemetry.context import Change
+
+ODD = "<img src=x onerror=alert(1)>|[a](javascript:b)\n# c"
+"""A name that is more than text wherever it is not kept from it."""
+
+
+def a_report(name, told=(), changes=()):
+    basis = Basis(
+        "http://localhost:9090", 0, 7 * 86_400, 60, 15, (name,), "service", ((name, name),)
+    )
+    suspect = Suspected(name, 90, (), (name,))
+    noticed = [Noticed(7_200, 7_000, 7_600, name, name, (suspect,), name, (name,))]
+    found = compared(noticed, told, changes)
+    return Report(basis, tuple(found), tuple(alone(found, told)), tuple(changes))
+
+
+def test_names_from_outside_stay_text():
+    told = [Telling(ODD, ODD, 7_300, 7_400), Telling(ODD, "", 90_000, 90_060, is_page=True)]
+    report = a_report(ODD, told, [Change(7_300, "deploy", ODD, ODD)])
+    page, text = in_html(report, UTC), in_markdown(report, UTC)
+    assert "<img" not in page
+    assert "javascript:b" in page
+    assert "<img" not in text.replace("\\<", "")
+    assert "](javascript" not in text.replace("\\]", "")
+    assert "\n# c" not in text
+
+
+@pytest.mark.parametrize(
+    ("at_s", "said"),
+    [(7_320, "2 min later"), (7_080, "2 min earlier"), (7_200, "at the same time")],
+)
+def test_an_alert_a_page_and_a_release_stand_beside_an_incident(at_s, said):
+    told = [
+        Telling("TooSlow", "orders", at_s, at_s),
+        Telling("help", "", 7_800, 7_900, is_page=True),
+    ]
+    text = in_markdown(a_report("orders", told, [Change(8_100, "deploy", "v8", "orders")]), UTC)
+    assert (
+        f"alert TooSlow, {said}; page help, 10 min later; orders v8 released, 15 min later" in text
+    )
+
+
+def test_six_lines_stand_on_top():
+    report = a_report("orders")
+    assert len(headline(report)) == 6
+    assert in_markdown(report, UTC).index(headline(report)[5][:20]) < in_markdown(
+        report, UTC
+    ).index("##")
+
+
+def test_times_are_those_of_the_clock_on_the_wall_before_and_after_it_was_changed(monkeypatch):
+    monkeypatch.setenv("TZ", "Europe/Berlin")
+    time.tzset()
+    try:
+        report = a_report("orders")
+        before_s, after_s = (
+            1_792_738_800,
+            1_793_001_600,
+        )  # 2026-10-23 and 26; the 25th had 25 hours.
+        basis = replace(report.basis, from_s=before_s, to_s=after_s)
+        incidents = tuple(
+            it._replace(noticed=replace(it.noticed, at_s=before_s)) for it in report.incidents
+        )
+        text = in_markdown(replace(report, basis=basis, incidents=incidents), None)
+    finally:
+        monkeypatch.undo()
+        time.tzset()
+    assert "from 2026-10-23 09:00 CEST to 2026-10-26 09:00 CET" in text.replace("\\", "")
+    assert "| 10-23 09:00 |" in text

@@ -1,0 +1,86 @@
+"""Writes a court's log into a ledger, entry by entry, a second apart."""
+
+from pathlib import Path
+
+from engine.consensus.ledger.sqlite import SqliteLedger
+from engine.core.types import (
+    AgentId,
+    Corroborated,
+    Diagnosed,
+    Evidence,
+    FaultKind,
+    Hypothesis,
+    IncidentKey,
+    Opened,
+    Recovered,
+    Signal,
+    SignalKind,
+)
+from tests.court import AGENTS, ANOMALY, CHECKOUT, DETECTION, DIAGNOSIS, PAYMENTS, Court, restart
+from tests.unit.consensus.ledger.notary import Notary
+
+BEGAN_MS = 1_790_000_000_000
+REASONS = (
+    Evidence(Signal(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000),
+    Evidence(Signal(PAYMENTS, SignalKind.LOGS), 2_000, "connection to <ip> timed out"),
+)
+CRASH = Diagnosed(
+    CHECKOUT,
+    1,
+    (Hypothesis(PAYMENTS, FaultKind.CRASH, 970, REASONS),),
+    (Hypothesis("orders", FaultKind.ERRORS, 0),),
+)
+
+
+class SteppedClock:
+    """Says what it was set to."""
+
+    def __init__(self) -> None:
+        self.ms = BEGAN_MS
+
+    def unix_ms(self) -> int:
+        return self.ms
+
+    def monotonic_ns(self) -> int:
+        return self.ms * 1_000_000
+
+
+def write_down(court: Court, folder: Path, last: int = 1 << 30) -> Path:
+    """The court's log up to entry ``last`` as a ledger in ``folder``: one a second from ``BEGAN_MS`` on."""
+    notary = Notary(court, folder)
+    path = folder / "ledger.sqlite"
+    clock = SteppedClock()
+    ledger = SqliteLedger(path, court.genesis, clock=clock)
+    for entry in notary.entries:
+        if ledger.head[0] < entry.sequence_number <= last:
+            clock.ms = BEGAN_MS + 1_000 * (entry.sequence_number - 1)
+            ledger.append([entry], clock.monotonic_ns())
+    ledger.close()
+    return path
+
+
+def mended(*, probe: bool = True) -> Court:
+    """Payments crashes while a probe watches, and is restarted."""
+    court = Court(probe=probe)
+    if probe:
+        court.probe_says(green=True, held_ms=60_000)
+        court.probe_says(green=False, held_ms=1_000)
+    court.open()
+    court.say(DIAGNOSIS, CRASH)
+    court.run_to_acted(restart())
+    if probe:
+        court.probe_says(green=True, held_ms=1_000)
+    court.recover()
+    if probe:
+        court.probe_says(green=True, held_ms=6_000)
+    return court
+
+
+def passing(court: Court, subject: str = "catalog") -> IncidentKey:
+    """Something looks wrong with ``subject`` for a moment, and nobody does anything."""
+    key = court.council.next_key(subject)
+    court.say(DETECTION, Opened(key, (ANOMALY,)))
+    court.say(DIAGNOSIS, Corroborated(key, (ANOMALY,)))
+    for agent in AGENTS[:3]:
+        court.say(AgentId(agent), Recovered(key, 1))
+    return key

@@ -1,0 +1,156 @@
+"""What lies between two releases: git is asked for it, and for nothing else."""
+
+import asyncio
+import subprocess
+from datetime import UTC
+from pathlib import Path
+
+import pytest
+
+from engine.core.paths import SIGHTINGS
+from engine.core.types import Alteration, Altered, Doer
+from engine.incidents.git_changes import MOST_CHARACTERS, MOST_NAMED, commits_between, objection_to
+from engine.incidents.postmortem.history import Past
+from engine.incidents.postmortem.template import Format, write
+from engine.incidents.state_history import Sightings
+from engine.incidents.views.situation import troubles
+from engine.notify.summary.impact import Feelings
+from engine.notify.summary.model import Commits
+from engine.server.commit_lookup import CommitNaming
+from tests.court import AGENTS, CHECKOUT, PAYMENTS, Court
+from tests.unit.incidents.postmortem.clerk import BEGAN_MS, write_down
+from tests.until import until
+
+
+class Checkout:
+    """A repository of somebody's."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        folder.mkdir()
+        self.git("init", "-q")
+
+    def git(self, *words: str) -> str:
+        own = ("-c", "user.name=ana", "-c", "user.email=ana@example.com")
+        command = ["git", "-C", str(self.folder), *own, *words]
+        return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
+
+    def commit(self, text: str, tag: str = "") -> str:
+        self.git("commit", "-q", "--allow-empty", "--no-gpg-sign", "-m", text)
+        if tag:
+            self.git("tag", tag)
+        return self.git("rev-parse", "--short=12", "HEAD")
+
+
+@pytest.fixture
+def checkout(tmp_path: Path) -> Checkout:
+    return Checkout(tmp_path / "shop")
+
+
+def told(checkout: Checkout, old: str, new: str) -> Commits:
+    return commits_between(checkout.folder, "payments", old, new)
+
+
+@pytest.mark.parametrize("form", ["{}", "v{}", "payments-{}", "payments/v{}"])
+def test_a_release_is_found_by_its_tag(checkout: Checkout, form: str) -> None:
+    checkout.commit("Begin", form.format("1.0"))
+    checkout.commit("Use less memory")
+    checkout.commit("Ask the bank twice", form.format("1.1"))
+
+    found = told(checkout, "1.0", "registry.example.com:5000/shop/payments:1.1")
+
+    assert found.count == 2
+    assert [it.partition(" ")[2] for it in found.newest] == [
+        "Ask the bank twice",
+        "Use less memory",
+    ]
+
+
+def test_a_release_is_found_by_the_commit_that_it_names(checkout: Checkout) -> None:
+    old, new = checkout.commit("Begin"), checkout.commit("Go on")
+
+    assert told(checkout, f"1.0-3-g{old}", f"sha-{new}").count == 1
+    back = told(checkout, new, old)
+    assert (back.count, back.is_back) == (1, True)
+
+
+@pytest.mark.parametrize(
+    "release", ["2.0", "master", "HEAD", "--all", "1.0..1.1", "", "1.0 x\n1.0", "@{u}"]
+)
+def test_what_git_does_not_know_as_a_release_is_said_so(checkout: Checkout, release: str) -> None:
+    checkout.git("checkout", "-q", "-B", "master")
+    checkout.commit("Begin", "1.0")
+    checkout.commit("Go on", "1.1")
+
+    found = told(checkout, "1.0", release)
+
+    assert found.why_not.startswith("git does not know")
+    assert not found.newest
+
+
+def test_what_is_told_is_bounded_text(checkout: Checkout) -> None:
+    checkout.commit("Begin", "1.0")
+    for _ in range(MOST_NAMED + 2):
+        checkout.commit(f"\x1b[31m<b>{'long ' * 1_000}")
+    checkout.git("tag", "1.1")
+
+    found = told(checkout, "1.0", "1.1")
+
+    assert (found.count, len(found.newest)) == (MOST_NAMED + 2, MOST_NAMED)
+    assert all(it.isprintable() and len(it) < MOST_CHARACTERS + 20 for it in found.newest)
+
+
+def test_nothing_that_a_checkout_configures_is_run(checkout: Checkout, tmp_path: Path) -> None:
+    ran, program = tmp_path / "ran", tmp_path / "program"
+    program.write_text(f"#!/bin/sh\ntouch {ran}\n")
+    program.chmod(0o700)
+    checkout.commit("Begin", "1.0")
+    checkout.commit("Go on", "1.1")
+    for key in ("core.pager", "core.fsmonitor", "gpg.program", "core.sshCommand", "alias.rev-list"):
+        checkout.git("config", key, str(program))
+    checkout.git("config", "log.showSignature", "true")
+    # As in a partial clone, whatever is missing would be fetched.
+    checkout.git("config", "remote.origin.url", f"ext::{program}")
+    checkout.git("config", "remote.origin.promisor", "true")
+    checkout.git("config", "protocol.ext.allow", "always")
+    checkout.git("config", "extensions.partialClone", "origin")
+
+    assert told(checkout, "1.0", "1.1").count == 1
+    told(checkout, "1.0", "f" * 40)
+
+    assert not ran.exists()
+
+
+def test_what_is_no_checkout_is_one_clear_line(tmp_path: Path) -> None:
+    assert "not a git repository" in objection_to(tmp_path)
+    assert "No such file" in commits_between(tmp_path / "gone", "payments", "1", "2").why_not
+
+
+async def test_the_account_names_the_commits_of_a_release_wherever_it_is_told(
+    checkout: Checkout, tmp_path: Path
+) -> None:
+    checkout.commit("Begin", "1.0")
+    checkout.commit("Ask the bank twice", "1.1")
+    court, feelings, naming = Court(), Feelings(), CommitNaming(checkout.folder)
+    released = Altered(PAYMENTS, Alteration.RELEASED, Doer.DEPLOYMENT, BEGAN_MS - 1, "1.0", "1.1")
+    court.all_say(AGENTS[:2], released)
+    court.open()
+
+    def message() -> str:
+        ((trouble,), _) = troubles(court.council, None, {CHECKOUT: BEGAN_MS}, feelings=feelings)
+        feelings.commits = naming.of(feelings.told.values())
+        return next(it.words for it in trouble.facts if it.label == "Changed before")
+
+    assert "commit" not in message()
+    looking = asyncio.create_task(naming.run())
+    await until(lambda: "with 1 commit: “" in message())
+    looking.cancel()
+    assert "Ask the bank twice”" in message()
+
+    ledger = write_down(court, tmp_path)
+    sightings = Sightings(ledger.with_name(SIGHTINGS))
+    sightings.keep_beside(feelings.beside)
+    sightings.close()
+    past = Past(ledger, tmp_path / "cache")
+    assert "Ask the bank twice”" in write(past.postmortem(CHECKOUT), Format.TEXT, UTC)
+    past.close()

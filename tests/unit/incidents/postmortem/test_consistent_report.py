@@ -1,0 +1,48 @@
+"""An incident report does not contradict itself."""
+
+from pathlib import Path
+
+from engine.core.types import Diagnosed, Evidence, FaultKind, Hypothesis, Signal, SignalKind
+from engine.stream.state import Health
+from tests.court import CHECKOUT, DIAGNOSIS, PAYMENTS
+from tests.unit.incidents.postmortem.clerk import BEGAN_MS
+from tests.unit.incidents.postmortem.test_no_data import (
+    after_fetching_again,
+    played,
+    probe_shows,
+    record,
+)
+from tests.unit.incidents.postmortem.timed_court import TimedCourt
+
+EXPIRED = "probe: TLS certificate expired"
+
+
+def test_a_closed_incident_has_an_end_time_although_requests_still_failed(tmp_path: Path) -> None:
+    record(tmp_path, *(probe_shows(BEGAN_MS + 1_000 * it, Health.BROKEN) for it in range(120)))
+
+    told, text = after_fetching_again(played((20, None)), tmp_path)
+
+    assert told.ended_ms
+    assert "until now" not in text
+    assert "until the incident closed at" in text
+    assert "worked again" not in text
+
+
+def test_the_cause_is_not_among_its_own_alternatives(tmp_path: Path) -> None:
+    expired = (Evidence(Signal(PAYMENTS, SignalKind.LIVENESS), 6_000, EXPIRED),)
+    court = TimedCourt(probe=False)
+    court.open()
+    hypotheses = (
+        Hypothesis(PAYMENTS, FaultKind.ERRORS, 900, expired),
+        Hypothesis(PAYMENTS, FaultKind.HANG, 20, expired),
+        Hypothesis("orders", FaultKind.CRASH, 20),
+    )
+    ruled_out = (Hypothesis(PAYMENTS, FaultKind.SLOW, 0, expired),)
+    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, hypotheses, ruled_out))
+    court.wait(1)
+
+    told, _ = after_fetching_again(court, tmp_path)
+
+    assert told.cause.suspect is not None
+    assert "certificate" in told.cause.suspect.text
+    assert [it.service for it in (*told.cause.less_likely, *told.cause.ruled_out)] == ["orders"]

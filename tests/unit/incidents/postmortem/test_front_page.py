@@ -1,0 +1,111 @@
+"""The first page of a postmortem is for somebody who reads no further."""
+
+from datetime import UTC
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.incidents.postmortem.history import Past
+from engine.incidents.postmortem.impact import served
+from engine.incidents.postmortem.template import Format, write
+from engine.notify.summary.model import Felt
+from engine.stream.state import Health, LinkRow, ScreenState
+from tests.court import DIAGNOSIS, Court, restart
+from tests.unit.incidents.ask.shop_week import write_week
+from tests.unit.incidents.postmortem.clerk import CRASH, passing, write_down
+
+RESTS = {Format.TEXT: "-" * 40, Format.MARKDOWN: "\n---\n", Format.HTML: '<details class="rest">'}
+
+
+@pytest.mark.parametrize("form", list(Format))
+def test_it_tells_the_account_in_order_and_what_is_next(tmp_path: Path, form: Format) -> None:
+    past = Past(write_week(tmp_path), tmp_path / "cache")
+    told = past.postmortem("shop/payments#1")
+    past.close()
+
+    page, _, rest = write(told, form, UTC).partition(RESTS[form])
+
+    found = [
+        page.find(it)
+        for it in (
+            "Checkout failed for 5 in 10: payments could not log in to its database",
+            "What was broken",
+            "5 in 10 of those who used checkout",
+            "24 min on 9 March 2026, from 14:05 to 14:29",
+            "About 1,400 of 2,900 requests",
+            "95 % sure",
+            "another release of payments",
+            "4f3efd4",
+            "anna renewed the password by hand",
+            "renew the password or key",
+            "16 March",
+        )
+    ]
+    assert -1 not in found
+    assert found == sorted(found)
+    assert "diagnosis-1" not in page
+    assert "diagnosis-1" in rest
+
+
+def test_all_of_it_fits_into_a_narrow_panel(tmp_path: Path) -> None:
+    past = Past(write_week(tmp_path), tmp_path / "cache")
+    story = past.story("shop/payments#1", 72)
+    past.close()
+
+    page = story.partition(RESTS[Format.TEXT])[0]
+
+    assert max(map(len, page.splitlines())) <= 72
+
+
+@pytest.mark.parametrize(
+    ("permille", "whom"),
+    [
+        (0, "the swarm, which asks as one of them, was not served"),
+        (400, "4 in 10 of all users"),
+        (990, "Nearly everybody."),
+    ],
+)
+def test_where_the_promised_page_failed_it_was_users_who_felt_it(
+    tmp_path: Path, permille: int, whom: str
+) -> None:
+    past = Past(write_week(tmp_path), tmp_path / "cache")
+    told = past.postmortem("shop/payments#1")
+    past.close()
+    assert told.account is not None
+    felt = Felt("customers" if permille else "", permille)
+    account = replace(told.account, subject="customers", felt=felt)
+
+    lasting = replace(told, account=account, ended_ms=0, served=(), failing=())
+    text = " ".join(write(lasting, Format.TEXT, UTC).split())
+
+    assert whom in text
+    assert "Nobody has counted failed requests so far." in text
+
+
+def test_where_nobody_found_the_cause_what_was_wrong_meanwhile_is_named(tmp_path: Path) -> None:
+    court = Court(probe=False)
+    court.open()
+    court.say(DIAGNOSIS, CRASH)
+    gathered = passing(court)
+    court.run_to_acted(restart())
+    court.recover()
+    past = Past(write_down(court, tmp_path), tmp_path / "cache")
+    told = past.postmortem(gathered)
+    past.close()
+
+    text = " ".join(write(told, Format.TEXT, UTC).split())
+
+    assert "Nobody found out. At the same time payments crashed (shop/checkout#1)." in text
+    assert "Find out whether it was because payments crashed" in text
+
+
+def test_what_the_promised_page_answered_is_drawn() -> None:
+    def at(at_ms: int, errors: float, health: Health) -> ScreenState:
+        row = LinkRow("users", "nginx", 0.0, errors, 0.0, health=health)
+        return ScreenState(at_ms=at_ms, links={"users>nginx": row})
+
+    graph = served([at(1, 0.0, Health.OK), at(2, 1.0, Health.BROKEN)])
+
+    assert graph is not None
+    assert (graph.name, graph.points) == ("nginx", ((1, 1_000), (2, 0)))

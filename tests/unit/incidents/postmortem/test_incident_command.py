@@ -1,0 +1,113 @@
+"""``main.py incident``: which run it takes, what it prints, and one clear line for each mistake."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+import main
+from tests.court import CHECKOUT, Court
+from tests.unit.incidents.postmortem.clerk import mended, passing, write_down
+
+
+@pytest.fixture
+def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The folder of a run that ended, with two incidents; the user has no other."""
+    for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
+        monkeypatch.setenv(name, str(tmp_path / name))
+    court = mended()
+    passing(court)
+    folder = tmp_path / "XDG_STATE_HOME" / "incident-commander" / "prod"
+    folder.mkdir(parents=True)
+    write_down(court, folder)
+    (folder / "engine").mkdir()
+    (folder / "ledger.sqlite").rename(folder / "engine" / "ledger.sqlite")
+    return folder
+
+
+def incident(*arguments: object) -> int:
+    return main.main(["incident", *map(str, arguments)])
+
+
+def test_a_list_has_the_newest_first(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert incident("list", "--run-dir", run) == 0
+
+    titles, second, first = capsys.readouterr().out.splitlines()
+    assert titles.split() == ["incident", "began", "took", "status", "what", "repair"]
+    assert second.startswith("shop/catalog#2")
+    assert "payments crash" in first
+    assert first.endswith("restarted payments")
+
+
+def test_without_a_live_run_the_newest_that_was_is_taken_and_named(
+    run: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert incident("list", "--kind", "crash", "--json", "-") == 0
+
+    said = capsys.readouterr()
+    assert [row["key"] for row in json.loads(said.out)] == [CHECKOUT]
+    assert said.err.startswith(f"no run is alive; this is the newest that was: {run}\n")
+
+
+def test_an_incident_is_named_by_its_number(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    for name in ("1", "#1", CHECKOUT):
+        assert incident("show", name, "--run-dir", run) == 0
+        assert capsys.readouterr().out.startswith(
+            f"For 13 s checkout failed: payments crashed  ({CHECKOUT}, over)"
+        )
+
+
+def test_an_export_brings_certificates_that_verify(
+    run: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    proofs, page = tmp_path / "proofs", tmp_path / "postmortem.html"
+    asked = ("export", 1, "--run-dir", run, "--format", "html")
+
+    assert incident(*asked, "--out", page, "--certificates", proofs) == 0
+
+    assert page.read_text().startswith("<!doctype html>")
+    (proof,) = proofs.iterdir()
+    assert proof.name in page.read_text()
+    assert main.main(["verify", "--trust", str(run / "genesis.json"), str(proof)]) == 0
+    assert CHECKOUT in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        (["show", "7"], "'7' is no incident here; the newest are: shop/catalog#2, shop/checkout#1"),
+        (["export", "1", "--template", "{run}/own.md"], "own.md: line 1: there is no $who"),
+        (["export", "1", "--format", "json", "--template", "{run}/own.md"], "not JSON"),
+        (["export", "1", "--template", "{run}/none.md"], "No such file"),
+    ],
+)
+def test_a_mistake_gets_one_line(
+    run: Path, capsys: pytest.CaptureFixture[str], arguments: list[str], said: str
+) -> None:
+    (run / "own.md").write_text("$who")
+    given = [it.format(run=run) for it in arguments]
+
+    assert incident(*given, "--run-dir", run) in (1, 2)
+
+    error = capsys.readouterr().err
+    assert said in error
+    assert error.count("\n") == 1
+
+
+def test_a_copy_of_a_log_says_that_it_ends_and_not_what_is_open_now(
+    run: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    court, copy = Court(), tmp_path / "copy"
+    court.open()
+    copy.mkdir()
+    write_down(court, copy)
+
+    assert incident("list", "--run-dir", copy) == 0
+    assert "  log ends  " in capsys.readouterr().out
+    assert incident("show", "--run-dir", copy) == 0
+    assert "not over when the log ended" in capsys.readouterr().out
+
+    (run / "engine" / "ledger.sqlite").unlink()
+    (copy / "ledger.sqlite").rename(run / "engine" / "ledger.sqlite")
+    assert incident("list", "--run-dir", run) == 0
+    assert "  open  " in capsys.readouterr().out

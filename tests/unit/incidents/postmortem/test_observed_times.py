@@ -1,0 +1,238 @@
+"""An incident's times are the agents', whenever the engine stored its entries."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+import main
+from engine.cli import report
+from engine.consensus.cluster.catalogues import RELEASED
+from engine.consensus.ledger.replay import Replay
+from engine.consensus.state_machine.entry_times import HORIZON, RECEIPT_NOTE
+from engine.core.paths import RunPaths
+from engine.core.types import EntryTime, EntryTimes, Noted, Opened
+from engine.incidents.postmortem import index
+from engine.incidents.postmortem.history import Past
+from engine.incidents.views.summaries import ended
+from engine.incidents.views.timelines import AWAIT_TIMES_MS, Story
+from tests.court import AGENTS, ANOMALY, CHECKOUT, DIAGNOSIS, OPERATOR, restart
+from tests.unit.consensus.ledger.notary import Notary
+from tests.unit.incidents.postmortem.clerk import BEGAN_MS, CRASH, mended, write_down
+from tests.unit.incidents.postmortem.timed_court import HOUR_MS, TimedCourt
+
+Receipt = Callable[[int], int]
+OPENED_MS = BEGAN_MS + 10_000
+LASTED_MS = 20_000
+RECEIPTS: dict[str, Receipt] = {
+    "live": lambda at_ms: at_ms,
+    "engine down when it opened": lambda at_ms: max(at_ms, OPENED_MS + 15_000),
+    "ledger fetched again": lambda _: BEGAN_MS + 5 * HOUR_MS,
+    "engine's clock behind": lambda at_ms: at_ms - 2 * HOUR_MS,
+}
+
+
+def crash(court: TimedCourt, halfway: Callable[[], None] = lambda: None) -> TimedCourt:
+    """Play an incident that opens after 10 s, is acted on 8 s later and lasts 20 s."""
+    court.wait(10)
+    court.open()
+    court.wait(8)
+    halfway()
+    court.say(DIAGNOSIS, CRASH)
+    court.decide(restart())
+    court.certify()
+    court.act()
+    court.wait(12)
+    court.recover()
+    court.wait(2)
+    return court
+
+
+def live_story(court: TimedCourt, folder: Path, receipt: Receipt) -> tuple[Story, Replay]:
+    replay = Replay(court.new_council())
+    story = Story(replay.council)
+    for entry, at_ms in zip(Notary(court, folder).entries, court.received_ms, strict=True):
+        story.ordered(entry, replay.apply(entry), receipt(at_ms))
+    return story, replay
+
+
+def times_everywhere(
+    court: TimedCourt, folder: Path, receipt: Receipt = RECEIPTS["live"]
+) -> set[tuple[int, int]]:
+    """Return the start and the duration as list, postmortem, report and notifications have them."""
+    paths = RunPaths(folder)
+    paths.engine_ledger.parent.mkdir(exist_ok=True)
+    past = Past(court.store(paths.engine_ledger.parent, receipt), folder / "cache")
+    row, told = past.all()[0], past.postmortem(court.key)
+    reported = report.read(paths, 0, BEGAN_MS)[-1][0]
+    story, _ = live_story(court, folder, receipt)
+    timeline = story.timeline(court.key)
+    found = {
+        (row.opened_ms, row.closed_ms),
+        (told.began_ms, told.ended_ms),
+        (told.timeline[0].at_ms, told.timeline[-1].at_ms),
+        (reported.opened_ms, reported.closed_ms),
+        (story.opened_ms[court.key], story.closed_ms[court.key]),
+        (timeline[0].at_ms, timeline[-1].at_ms),
+    }
+    return {(began_ms, ended_ms - began_ms) for began_ms, ended_ms in found}
+
+
+@pytest.mark.parametrize("receipt", RECEIPTS.values(), ids=RECEIPTS)
+def test_times_do_not_depend_on_when_the_engine_stored_the_entries(
+    tmp_path: Path, receipt: Receipt
+) -> None:
+    court = crash(TimedCourt())
+
+    assert times_everywhere(court, tmp_path, receipt) == {(OPENED_MS, LASTED_MS)}
+
+
+@pytest.mark.parametrize("errors_h", [(9, 2), (-9, -2), (9, -2)])
+def test_one_byzantine_agent_and_one_wrong_clock_move_nothing(
+    tmp_path: Path, errors_h: tuple[int, int]
+) -> None:
+    court = TimedCourt()
+    court.clock_error_ms[AGENTS[0]] = errors_h[1] * HOUR_MS
+
+    def lie() -> None:
+        court.clock_error_ms[AGENTS[1]] += errors_h[0] * HOUR_MS
+
+    lie()
+    crash(court, halfway=lie)
+
+    assert times_everywhere(court, tmp_path) == {(OPENED_MS, LASTED_MS)}
+
+
+def test_repeating_a_time_gives_an_agent_no_more_weight(tmp_path: Path) -> None:
+    court = TimedCourt()
+
+    def repeat() -> None:
+        for _ in range(9):
+            court.say(AGENTS[0], EntryTimes((EntryTime(1, 5),)))
+            court.say(OPERATOR, EntryTimes((EntryTime(1, 5),)))
+
+    assert times_everywhere(crash(court, repeat), tmp_path) == {(OPENED_MS, LASTED_MS)}
+
+
+@pytest.mark.parametrize("step_ms", [2 * HOUR_MS, -2 * HOUR_MS])
+def test_a_clock_step_during_an_incident_leaves_its_duration(tmp_path: Path, step_ms: int) -> None:
+    court = TimedCourt()
+    crash(court, halfway=lambda: court.step_clocks(step_ms))
+
+    assert times_everywhere(court, tmp_path) == {(OPENED_MS + step_ms, LASTED_MS)}
+    past = Past(court.store(tmp_path), tmp_path / "cache")
+    assert past.postmortem(CHECKOUT).times.decide_ms == 8_000
+    assert "during the incident" in " ".join(past.story(CHECKOUT).split())
+
+
+def test_a_clock_that_was_ahead_does_not_date_later_incidents(tmp_path: Path) -> None:
+    court = TimedCourt()
+    court.step_clocks(2 * HOUR_MS)
+    court.say(OPERATOR, Noted(court.command(), CHECKOUT, "an entry with the wrong time"))
+    court.step_clocks(-2 * HOUR_MS)
+
+    assert times_everywhere(crash(court), tmp_path) == {(OPENED_MS, LASTED_MS)}
+
+
+def test_an_incident_begins_when_agents_claimed_it_although_there_was_no_quorum(
+    tmp_path: Path,
+) -> None:
+    court = TimedCourt()
+    for agent in AGENTS[:3]:
+        court.recorders[agent].record_submission(Opened(CHECKOUT, (ANOMALY,)), court.now(agent))
+
+    assert times_everywhere(crash(court), tmp_path) == {(BEGAN_MS, 10_000 + LASTED_MS)}
+
+
+def test_the_resolved_notification_has_the_true_duration_after_an_outage(tmp_path: Path) -> None:
+    court = TimedCourt()
+    court.open()
+    court.wait(600)
+    court.recover()
+    court.wait(1)
+
+    story, replay = live_story(court, tmp_path, RECEIPTS["ledger fetched again"])
+
+    (over,) = ended(replay.council, story)
+    assert "after 10 min" in str(over)
+
+
+def test_the_end_waits_for_the_agents_times_but_not_for_ever(tmp_path: Path) -> None:
+    court = TimedCourt()
+    court.open()
+    court.recover()
+    undated, _ = live_story(court, tmp_path, RECEIPTS["live"])
+    court.wait(1)
+    dated, _ = live_story(court, tmp_path, RECEIPTS["live"])
+
+    assert undated.awaits_times(BEGAN_MS + 100)
+    assert not undated.awaits_times(BEGAN_MS + AWAIT_TIMES_MS)
+    assert not dated.awaits_times(BEGAN_MS + 100)
+
+
+def test_times_beget_no_further_entries() -> None:
+    court = crash(TimedCourt())
+    entries = len(court.log)
+
+    court.wait(60)
+
+    assert len(court.log) == entries
+
+
+def test_agents_record_nothing_before_format_4() -> None:
+    court = TimedCourt()
+    court.council.law = court.council.law._replace(catalogue=RELEASED[3])
+    court.open()
+
+    court.wait(5)
+
+    assert len(court.log) == 2
+
+
+def test_a_listing_made_before_the_times_arrived_is_not_cached(tmp_path: Path) -> None:
+    court, late = TimedCourt(), RECEIPTS["ledger fetched again"]
+    court.open()
+    early = Past(court.store(tmp_path, late), tmp_path / "cache").all()
+    court.wait(1)
+    for _ in range(HORIZON // len(AGENTS)):
+        court.say(OPERATOR, Noted(court.command(), CHECKOUT, "still looking"))
+        court.wait(1)
+    ledger = court.store(tmp_path, late)
+
+    fresh, cached = (Past(ledger, tmp_path / "cache").all() for _ in range(2))
+
+    assert not early[0].times_observed
+    assert (fresh[0].opened_ms, fresh[0].times_observed) == (BEGAN_MS, True)
+    assert cached == fresh
+
+
+def test_the_cache_is_rebuilt_when_the_times_of_receipt_change(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(index, "HORIZON", 0)
+    court = TimedCourt()
+    court.recorders.clear()
+    Past(crash(court).store(tmp_path), tmp_path / "cache").all()
+
+    past = Past(court.store(tmp_path, lambda at_ms: at_ms + HOUR_MS), tmp_path / "cache")
+
+    assert past.all()[0].opened_ms == past.postmortem(CHECKOUT).began_ms == OPENED_MS + HOUR_MS
+
+
+@pytest.mark.parametrize("command", ["list", "show"])
+@pytest.mark.parametrize("is_observed", [True, False])
+def test_times_of_receipt_are_called_so(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    command: str,
+    *,
+    is_observed: bool,
+) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    ledger = crash(TimedCourt()).store(tmp_path) if is_observed else write_down(mended(), tmp_path)
+
+    assert main.main(["incident", command, "--run-dir", str(ledger)]) == 0
+
+    printed = " ".join("".join(capsys.readouterr()).split())
+    assert (RECEIPT_NOTE[1:] in printed) is not is_observed

@@ -1,0 +1,235 @@
+"""Every incident of a ledger is found again, quickly the second time, and replayed."""
+
+import sqlite3
+from pathlib import Path
+
+import pytest
+
+from engine.consensus.ledger.sqlite import SqliteLedger
+from engine.core.codec import Malformed
+from engine.core.paths import SIGHTINGS
+from engine.core.types import Noted
+from engine.incidents.postmortem import index
+from engine.incidents.postmortem.history import Past, ledger_at
+from engine.incidents.postmortem.ledger_reader import LedgerFold
+from engine.incidents.state_history import AROUND, MAX_KEPT, Sightings, read_between
+from engine.stream.past_incidents import Wanted
+from engine.stream.state import ScreenState
+from tests import story
+from tests.court import CHECKOUT, OPERATOR, Court
+from tests.unit.consensus.ledger.test_epochs import Rehearing
+from tests.unit.incidents.postmortem.clerk import BEGAN_MS, mended, passing, write_down
+
+SECOND = 1_000_000_000
+
+
+def test_incidents_are_listed_with_what_was_wrong_and_what_helped(tmp_path: Path) -> None:
+    court = mended()
+    passing(court)
+    past = Past(write_down(court, tmp_path), tmp_path / "cache")
+
+    second, first = past.all()
+
+    assert (first.key, first.title, first.status) == (CHECKOUT, "payments crashed", "recovered")
+    assert (first.service, first.kind, first.repair) == ("payments", "crash", "restarted payments")
+    assert first.opened_ms == past.postmortem(CHECKOUT).began_ms == BEGAN_MS
+    assert first.closed_ms == BEGAN_MS + 1_000 * (len(court.log) - 6)
+    assert (second.key, second.status, second.repair) == ("shop/catalog#2", "subsided", "")
+
+
+def test_incidents_are_listed_before_the_probe_has_said_anything(tmp_path: Path) -> None:
+    court = Court(probe=True)
+    key = passing(court)
+
+    (row,) = Past(write_down(court, tmp_path), tmp_path / "cache").all()
+
+    assert row.key == key
+
+
+def test_a_ledger_that_grew_is_folded_from_where_it_was_left(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(index, "HORIZON", 3)
+    court, cache = mended(), tmp_path / "cache"
+    ledger = write_down(court, tmp_path)
+    Past(ledger, cache).all()
+    passing(court)
+    write_down(court, tmp_path)
+    asked = []
+    follow = LedgerFold.follow_dated
+    monkeypatch.setattr(
+        LedgerFold,
+        "follow_dated",
+        lambda *args: asked.append(args[1].epochs.head[0] + 1) or follow(*args),
+    )
+
+    grown = Past(ledger, cache).all()
+
+    assert min(asked) == len(court.log) - 4 - 3
+    assert grown == Past(ledger, tmp_path / "another").all()
+
+
+@pytest.mark.parametrize("size", [1, 4, 11])
+def test_it_does_not_matter_how_often_somebody_looked(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int
+) -> None:
+    monkeypatch.setattr(index, "HORIZON", 2)
+    monkeypatch.setattr(index, "STATE_EVERY", 3)
+    court = mended()
+    passing(court)
+    court.say(OPERATOR, Noted(court.command(), CHECKOUT, "seen by the whole team"))
+    for last in range(size, len(court.log) + size, size):
+        ledger = write_down(court, tmp_path, last)
+        Past(ledger, tmp_path / "often").all()
+
+    often, once = Past(ledger, tmp_path / "often"), Past(ledger, tmp_path / "once")
+
+    assert often.all() == once.all()
+    for row in once.all():
+        assert often.postmortem(row.key) == once.postmortem(row.key)
+
+
+def test_an_incident_is_told_alike_from_any_state_before_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(index, "STATE_EVERY", 3)
+    court = Court()
+    earlier = [passing(court) for _ in range(4)]
+    ledger = write_down(court, tmp_path)
+    past, fresh = Past(ledger, tmp_path / "cache"), Past(ledger, tmp_path / "fresh")
+    past.all()
+    fresh.all()
+    fresh._index._db.execute("DELETE FROM states")
+
+    for key in earlier:
+        assert past.postmortem(key) == fresh.postmortem(key)
+    before, _ = past._index.before(earlier[-1])
+    assert before.epochs.head[0] >= len(court.log) - 8
+
+
+def test_another_ledger_in_the_same_place_is_read_anew(tmp_path: Path) -> None:
+    cache = tmp_path / "cache"
+    ledger = write_down(mended(), tmp_path)
+    assert len(Past(ledger, cache).all()) == 1
+    ledger.unlink()
+    court = Court(name="other")
+    key = passing(court)
+
+    found = Past(write_down(court, tmp_path), cache).all()
+
+    assert [it.key for it in found] == [key]
+
+
+def test_without_a_place_for_the_index_all_goes_on(tmp_path: Path) -> None:
+    nowhere = tmp_path / "file"
+    nowhere.write_text("no folder")
+
+    past = Past(write_down(mended(), tmp_path), nowhere)
+
+    assert len(past.all()) == 1
+    assert past.postmortem(CHECKOUT).status == "recovered"
+
+
+def test_a_search_takes_words_of_people_and_of_logs(tmp_path: Path) -> None:
+    court = mended()
+    court.say(OPERATOR, Noted(court.command(), CHECKOUT, "The certificate of the BANK"))
+    passing(court)
+    rows = Past(write_down(court, tmp_path), tmp_path / "cache").all()
+
+    def found(**wanted: object) -> list[str]:
+        return [row.number for row in rows if Wanted(**wanted).fits(row)]
+
+    assert found(words=("bank", "timed out")) == ["1"]
+    assert found(words=("bank", "catalog")) == []
+    assert found(service="catalog") == ["2"]
+    assert found(kind="crash") == ["1"]
+    assert found(since_ms=rows[1].closed_ms + 1) == ["2"]
+    assert found() == ["2", "1"]
+
+
+def test_a_replay_begins_before_the_incident_and_ends_with_it(tmp_path: Path) -> None:
+    court = Court()
+    passing(court)
+    court.council.incidents.clear()
+    key = passing(court)
+    past = Past(write_down(court, tmp_path), tmp_path / "cache")
+    past.all()
+
+    frames = past.replay(key).frames
+
+    statuses = [frame.state.incident.status for frame in frames if frame.state.incident]
+    assert statuses[-1] == "subsided"
+    assert "open" in statuses
+    chain = sqlite3.connect(tmp_path / "ledger.sqlite").execute(
+        "SELECT chain FROM entries ORDER BY sequence_number DESC LIMIT 1"
+    )
+    assert frames[-1].state.ledger[-1].chain == chain.fetchone()[0].hex()[:12]
+
+
+def test_a_replay_knows_since_when_another_incident_was_open(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(index, "STATE_EVERY", 1)
+    court = Court()
+    court.open()
+    key = passing(court)
+    past = Past(write_down(court, tmp_path), tmp_path / "cache")
+
+    shown = [frame.state.incident for frame in past.replay(key).frames]
+
+    assert {row.opened_ms for row in shown if row} <= {BEGAN_MS, BEGAN_MS + 2_000}
+    assert past.postmortem(key).incident == key
+
+
+def test_what_was_seen_of_an_incident_outlives_the_two_hours(tmp_path: Path) -> None:
+    path = tmp_path / SIGHTINGS
+    sightings = Sightings(path)
+    during = next(it for it in story.story() if it.incident is not None)
+    for second in range(1, MAX_KEPT + 500):
+        state = ScreenState(at_ms=1_000 * second)
+        if 100 <= second < 110:
+            state = ScreenState(at_ms=1_000 * second, incident=during.incident)
+        sightings.see(state, second * SECOND)
+    sightings.close()
+
+    kept = [it.at_ms // 1_000 for it in read_between(path, 0, 400_000)]
+
+    assert kept == list(range(100 - AROUND, 110))
+    assert [it.at_ms for it in read_between(path, 105_000, 106_500)] == [105_000, 106_000]
+    assert read_between(path, 1 << 50, 1 << 51) == []
+
+
+def test_a_runs_folder_and_a_drills_name_their_ledger(tmp_path: Path) -> None:
+    (tmp_path / "run" / "engine").mkdir(parents=True)
+    (tmp_path / "drill").mkdir()
+    in_run, in_drill = tmp_path / "run/engine/ledger.sqlite", tmp_path / "drill/ledger.sqlite"
+    in_run.touch()
+    in_drill.touch()
+
+    assert ledger_at(tmp_path / "run") == in_run
+    assert ledger_at(tmp_path / "drill") == in_drill
+    assert ledger_at(in_run) == in_run
+    with pytest.raises(Malformed, match="there is no ledger here"):
+        Past(ledger_at(tmp_path / "nothing"), tmp_path)
+
+
+def test_an_incident_of_a_later_epoch_is_found_told_and_replayed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(index, "STATE_EVERY", 1)
+    chronicle = Rehearing(tmp_path).chronicle
+    path = chronicle.notary.folder / "ledger.sqlite"
+    ledger = SqliteLedger(path, chronicle.genesis)
+    ledger.append(chronicle.entries, 0)
+    ledger.close()
+    past = Past(path, tmp_path / "cache")
+
+    (row,) = past.all()
+
+    assert row.opened_ms
+    (tried,) = past.postmortem(row.key).tries
+    assert (tried.approved_by, tried.outcome) == (OPERATOR, "done")
+    assert (
+        past.replay(row.key).frames[-1].state.ledger[-1].chain
+        == chronicle.epochs.head[1].hex()[:12]
+    )

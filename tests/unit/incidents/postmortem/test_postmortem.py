@@ -1,0 +1,451 @@
+"""The story of an incident: what it says, and that others' text stays text in each format."""
+
+import csv
+import io
+import json
+from collections.abc import Callable
+from datetime import UTC
+from html.parser import HTMLParser
+from pathlib import Path
+
+import msgspec
+import pytest
+from markdown_it import MarkdownIt
+
+from engine.cli.incident import _as_csv
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
+from engine.core.codec import Malformed
+from engine.core.paths import SIGHTINGS
+from engine.core.types import (
+    Acknowledged,
+    Corroborated,
+    Diagnosed,
+    Ended,
+    Ending,
+    Fact,
+    FaultKind,
+    Hypothesis,
+    Noted,
+    Opened,
+    OutcomeKind,
+    Policy,
+    Probed,
+    Remarked,
+    Step,
+    TakenOver,
+    Told,
+    Undone,
+)
+from engine.incidents.postmortem.action_items import _MEND
+from engine.incidents.postmortem.escaping import cell, markdown
+from engine.incidents.postmortem.history import Past
+from engine.incidents.postmortem.impact import Colour, bad_spans, during, hear
+from engine.incidents.postmortem.model import Postmortem
+from engine.incidents.postmortem.template import Format, write
+from engine.incidents.postmortem.wording import broke_in_words, span_in_words
+from engine.incidents.state_history import Sightings
+from engine.incidents.views.summaries import told as told_now
+from engine.notify.summary.impact import Feelings
+from engine.stream.state import Health, LinkRow, ScreenState
+from tests.court import AGENTS, ANOMALY, CHECKOUT, OPERATOR, PAYMENTS, Court, restart, roll_back
+from tests.unit.incidents.postmortem.clerk import BEGAN_MS, CRASH, mended, write_down
+
+OBSERVE = Rules(automation=Automation(Policy.OBSERVE, Policy.OBSERVE, Policy.OBSERVE))
+HOSTILE = (
+    '=HYPERLINK("http://evil.example") <script>alert(1)</script> ![x](http://evil.example/x.png) '
+    "| @everyone www.evil.example \x1b[31m `code` **bold** &amp; [a](javascript:b)"
+)
+
+
+def told(court: Court, folder: Path, key: str = CHECKOUT) -> Postmortem:
+    past = Past(write_down(court, folder), folder / "cache")
+    past.all()
+    return past.postmortem(key)
+
+
+def test_the_story_has_times_cause_repair_and_proof(tmp_path: Path) -> None:
+    it = told(mended(), tmp_path)
+
+    assert it.summary == (
+        "For 13 s checkout failed: payments crashed. "
+        "The swarm noticed it after 2.0 s and restarted payments by itself, so nobody had to act."
+    )
+    assert it.began_ms == BEGAN_MS
+    assert it.impact.bad == ((BEGAN_MS, BEGAN_MS + 13_000),)
+    assert it.cause.suspect is not None
+    assert it.cause.suspect.reasons[1].text.endswith("“connection to <ip> timed out”")
+    assert [suspect.service for suspect in it.cause.ruled_out] == ["orders"]
+    (tried,) = it.tries
+    assert (tried.outcome, len(tried.accepted_by)) == ("done, and it helped", 4)
+    (signed,) = it.certificates
+    assert signed.digest == tried.certificate
+    assert [moment.entry for moment in it.timeline if "certificate" in moment.text] != [0]
+
+
+def test_without_a_probe_nobody_claims_to_know_what_users_felt(tmp_path: Path) -> None:
+    it = told(mended(probe=False), tmp_path)
+
+    assert it.summary.startswith("Payments crashed. The swarm restarted")
+    assert it.times.notice_ms is None
+    assert "No data" in write(it, Format.TEXT)
+
+
+def pictures(*pages: tuple[int, Health, int]) -> list[ScreenState]:
+    """What was seen each second, of a page that answered so from a second until the next one of ``pages``."""
+    found = []
+    for (second, health, since), (until, *_) in zip(pages, [*pages[1:], (60, 0, 0)], strict=True):
+        failed = float(health is Health.BROKEN)
+        row = LinkRow("users", "gateway", 0, failed, 0, 0, health, "", BEGAN_MS + 1_000 * since)
+        found += [
+            ScreenState(at_ms=BEGAN_MS + 1_000 * at, links={"users>gateway": row})
+            for at in range(second, until)
+        ]
+    return found
+
+
+FAILED = pictures((-29, Health.OK, -600), (-20, Health.BROKEN, -22), (8, Health.OK, 7))
+
+
+def test_what_the_promised_page_answered_tells_for_how_long_users_failed(tmp_path: Path) -> None:
+    court = mended(probe=False)
+    sightings = Sightings(write_down(court, tmp_path).with_name(SIGHTINGS))
+    for state in FAILED:
+        sightings.see(state, state.at_ms * 1_000_000)
+    sightings.close()
+
+    it = told(court, tmp_path)
+    text = " ".join(write(it, Format.TEXT).split())
+
+    assert it.impact.bad == ((BEGAN_MS - 22_000, BEGAN_MS + 7_000),)
+    assert it.began_ms == BEGAN_MS - 22_000
+    assert it.times.notice_ms == 22_000
+    assert it.summary.startswith("For 29 s checkout failed")
+    assert "The agents measured this" in text
+    assert "No probe" not in text
+    assert "obody measured" not in text
+
+
+def test_nobody_says_how_fast_it_was_noticed_if_nothing_failed_before(tmp_path: Path) -> None:
+    court = mended(probe=False)
+    sightings = Sightings(write_down(court, tmp_path).with_name(SIGHTINGS))
+    for state in pictures((-29, Health.OK, -600), (3, Health.BROKEN, 2), (8, Health.OK, 7)):
+        sightings.see(state, state.at_ms * 1_000_000)
+    sightings.close()
+
+    it = told(court, tmp_path)
+
+    assert it.impact.bad == ((BEGAN_MS + 2_000, BEGAN_MS + 7_000),)
+    assert it.times.notice_ms is None
+    assert "noticed it after" not in it.summary
+
+
+def test_messages_tell_the_same() -> None:
+    court, feelings = Court(), Feelings()
+    court.open()
+    for state in FAILED:
+        feelings.see(state, [CHECKOUT] if state.at_ms >= BEGAN_MS else [])
+
+    account = told_now(court.incident, court.council, None, {CHECKOUT: BEGAN_MS}, feelings)
+    assert account.since_ms == BEGAN_MS - 22_000
+
+    felt = feelings.end(CHECKOUT, "checkout", is_shared=False)
+
+    assert (felt.since_ms, felt.lasted_ms) == (BEGAN_MS - 22_000, 29_000)
+
+
+def test_who_approved_is_named_and_nobody_is_said_to_have_been_spared(tmp_path: Path) -> None:
+    court = Court(Rules(automation=Automation(low=Policy.ASK)))
+    court.open()
+    court.propose(restart())
+    court.accept(*AGENTS[:4])
+    court.approve()
+    court.certify()
+    court.act()
+    court.recover()
+
+    it = told(court, tmp_path)
+
+    assert it.summary.endswith("restarted payments once alice had approved.")
+    assert it.tries[0].approved_by == "alice"
+
+
+def test_what_is_open_is_said_to_be_open(tmp_path: Path) -> None:
+    court = Court()
+    court.open()
+    court.say(AGENTS[1], CRASH)
+    court.decide(restart())
+    court.certify()
+    court.act(OutcomeKind.NOT_DONE)
+
+    it = told(court, tmp_path)
+
+    assert it.ended_ms == 0
+    assert it.times.total_ms is None
+    assert it.summary.endswith("The swarm is working on it.")
+    assert it.tries[0].outcome == "not done"
+
+
+def observed(court: Court) -> None:
+    court.propose(restart())
+    court.accept(*AGENTS[:4])
+
+
+def undone(court: Court) -> None:
+    court.run_to_acted(roll_back())
+    court.worsen()
+    name = court.certificate_name
+    court.say(ACTUATOR, Undone(name, 0, OutcomeKind.DONE))
+
+
+def taken_over(court: Court) -> None:
+    court.say(OPERATOR, TakenOver(court.command(), CHECKOUT, court.incident.version))
+
+
+def handed_over(court: Court) -> None:
+    for _ in range(court.rules.limits.attempts):
+        court.elapse(Step.PLAN)
+
+
+@pytest.mark.parametrize(
+    ("way", "rules", "summary", "task"),
+    [
+        (observed, OBSERVE, "The swarm knows a repair and may only observe", "Decide whether"),
+        (undone, DRILL_RULES, "The swarm is working on it", "made it worse"),
+        (taken_over, DRILL_RULES, "People have it in hand", "why payments crashed"),
+        (handed_over, DRILL_RULES, "handed it to people", "has repaired nothing"),
+    ],
+)
+def test_each_way_that_an_incident_takes_has_its_words(
+    tmp_path: Path, way: Callable[[Court], None], rules: Rules, summary: str, task: str
+) -> None:
+    court = Court(rules)
+    court.open()
+    court.say(AGENTS[1], CRASH)
+    way(court)
+
+    it = told(court, tmp_path)
+
+    assert summary in it.summary
+    assert any(task in one.text for one in it.tasks)
+    assert not any("going live" in one.text for one in it.tasks)
+    for form in Format:
+        assert summary in write(it, form)
+
+
+def test_who_speaks_by_way_of_another_tool_is_named(tmp_path: Path) -> None:
+    court = Court()
+    court.open()
+    id_ = court.command
+    court.say(OPERATOR, Acknowledged(id_(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
+    court.say(OPERATOR, Remarked(id_(), CHECKOUT, "the disk is new", "Eve", "Slack"))
+
+    said = [it.text for it in told(court, tmp_path).timeline]
+
+    assert "said that Eve (Slack) looked after it" in said
+    assert "passed on from Eve (Slack): the disk is new" in said
+
+
+def test_who_answered_is_named_and_nobody_but_the_teller_says_who_was_called(
+    tmp_path: Path,
+) -> None:
+    court = Court()
+    court.open()
+    court.say(AGENTS[0], Told("called", BEGAN_MS, CHECKOUT, (Fact("way", "a lie"),)))
+    court.say(OPERATOR, Acknowledged(court.command(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
+
+    text = write(told(court, tmp_path), Format.TEXT, UTC)
+
+    assert "answered" in text
+    assert "Eve" in text
+    assert "by a lie" not in text.partition("TIMELINE")[0]
+
+
+def test_nothing_in_it_contradicts_that_a_repair_was_in_vain(tmp_path: Path) -> None:
+    court = Court()
+    court.open()
+    hang = Hypothesis(PAYMENTS, FaultKind.HANG, 850)
+    court.say(AGENTS[1], Diagnosed(CHECKOUT, 1, (hang,)))
+    court.run_to_acted(restart())
+    court.elapse(Step.RECOVER)
+    court.say(OPERATOR, Noted(court.command(), CHECKOUT, "I restarted postgres by hand"))
+    court.recover()
+
+    it = told(court, tmp_path)
+    text = " ".join(write(it, Format.TEXT, UTC).split())
+
+    assert "which did not help" in it.summary
+    assert "I restarted postgres by hand" in it.summary
+    assert it.tries[0].outcome == "done, and it did not help"
+    assert it.times.mend_ms is None
+    assert "The cause is not known; most suspected is that payments stopped answering" in text
+    assert "Find out what was wrong with checkout" in text
+    assert "nobody had to act" not in text
+
+
+def test_every_kind_of_fault_has_its_words() -> None:
+    for kind in FaultKind:
+        assert broke_in_words("payments", kind).count("payments") == 1
+        assert "payments" in _MEND[kind].format("payments")
+
+
+def test_an_earlier_incident_with_the_same_cause_is_remembered(tmp_path: Path) -> None:
+    court = mended()
+    key = court.council.next_key("checkout")
+    court.say(AGENTS[0], Opened(key, (ANOMALY,)))
+    court.say(AGENTS[1], Corroborated(key, (ANOMALY,)))
+    court.say(AGENTS[1], msgspec.structs.replace(CRASH, incident=key))
+
+    it = told(court, tmp_path, key)
+
+    assert [earlier.key for earlier in it.alike] == [CHECKOUT]
+    assert any("it has happened 2 times" in task.text for task in it.tasks)
+
+
+def test_what_the_probe_says_twice_is_one_span() -> None:
+    colours: list[Colour] = []
+    for at_s, held_s, green in (
+        (10.4, 5, True), (21.5, 1, False), (25.1, 5, False), (31.2, 1, True), (41.2, 1, False),
+    ):  # fmt: skip
+        hear(colours, int(1_000 * at_s), Probed("checkout", 1, green, 1_000 * held_s))
+
+    spans = bad_spans(colours)
+
+    assert spans == [(20_100, 30_200), (40_200, 0)]
+    assert during(spans, 33_000, 35_000, 5_000) == ((20_100, 30_200),)
+    assert during(spans, 36_000, 0, 5_000) == ((40_200, 0),)
+    assert during(spans, 36_000, 39_000, 5_000) == ()
+
+
+# --- formats --------------------------------------------------------------------------------------
+
+
+class Tags(HTMLParser):
+    """What a browser would make of a page."""
+
+    def __init__(self, page: str) -> None:
+        super().__init__()
+        self.tags: set[str] = set()
+        self.addresses: list[str] = []
+        self.cells: list[str] = []
+        self._in_cell = False
+        self.feed(page)
+
+    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        self.tags.add(tag)
+        self._in_cell = tag == "td"
+        self.addresses += [value or "" for name, value in attrs if name in ("href", "src")]
+
+    def handle_data(self, data: str) -> None:
+        if self._in_cell:
+            self.cells.append(data)
+
+
+def hostile(folder: Path) -> Postmortem:
+    court = mended()
+    court.say(OPERATOR, Noted(court.command(), CHECKOUT, HOSTILE[:240]))
+    return told(court, folder)
+
+
+def test_html_holds_others_words_as_text_and_asks_nobody_for_anything(tmp_path: Path) -> None:
+    page = write(hostile(tmp_path), Format.HTML)
+
+    found = Tags(page)
+    assert "script" not in found.tags
+    assert "img" not in found.tags
+    assert all(address.startswith("data:application/json;base64,") for address in found.addresses)
+    assert "<script>alert(1)</script>" in "".join(found.cells)
+    assert not [text for text in found.cells if text[:1] in tuple("=+-@")]
+    assert "default-src 'none'" in page
+
+
+def test_markdown_holds_others_words_as_text(tmp_path: Path) -> None:
+    document = write(hostile(tmp_path), Format.MARKDOWN)
+
+    page = MarkdownIt("gfm-like", {"linkify": False}).render(document)
+
+    found = Tags(page)
+    assert found.addresses == []
+    assert not found.tags & {"script", "img", "a"}
+    assert "<script>alert(1)</script> ![x]" in "".join(found.cells)
+    assert "\x1b" not in document
+
+
+@pytest.mark.parametrize(
+    ("text", "safe"),
+    [
+        ("1. no list", r"1\. no list"),
+        ("- no list", r"\- no list"),
+        ("1.5 s", "1.5 s"),
+        ("15:04:05", "15:04:05"),
+        ("https://a.b", r"https\://a.b"),
+        ("www.a.b", r"www\.a.b"),
+        ("call @all", "call @&#8288;all"),
+        ("---", r"\---"),
+    ],
+)
+def test_markdown_escapes_what_means_something_and_no_more(text: str, safe: str) -> None:
+    assert markdown(text) == safe
+
+
+@pytest.mark.parametrize("text", ["=1+1", "+1", "-1", "@SUM(A1)", " =1", "\t=1", "\r=1"])
+def test_no_cell_is_a_formula(text: str) -> None:
+    assert cell(text).startswith("'")
+
+
+def test_a_table_for_spreadsheets_has_a_row_an_incident(tmp_path: Path) -> None:
+    rows = Past(write_down(mended(), tmp_path), tmp_path / "cache").all()
+
+    (row,) = csv.DictReader(io.StringIO(_as_csv(rows)))
+
+    assert (row["key"], row["repair"]) == (CHECKOUT, "restarted payments")
+    assert row["opened"].endswith("+00:00")
+
+
+def test_json_reads_back_as_what_it_was(tmp_path: Path) -> None:
+    it = told(mended(), tmp_path)
+
+    data = msgspec.json.encode(it)
+
+    assert json.loads(data)["format"] == 1
+    assert msgspec.json.decode(data, type=Postmortem) == it
+
+
+def test_a_template_of_ones_own_is_filled_in(tmp_path: Path) -> None:
+    it = told(mended(), tmp_path)
+
+    text = write(it, Format.MARKDOWN, UTC, "Dear ${service} team, $summary It cost $$5.\n\n$tasks")
+
+    assert text.startswith("Dear payments team, For 13 s checkout failed")
+    assert "It cost $5." in text
+    assert "- [ ] Find out why payments crashed" in text
+
+
+@pytest.mark.parametrize(
+    ("template", "said"),
+    [("a\n$b", r"line 2: there is no \$b; these exist: .*timeline"), ("5 $ more", r"write \$\$")],
+)
+def test_a_template_with_an_unknown_name_gets_the_known_ones(
+    tmp_path: Path, template: str, said: str
+) -> None:
+    it = told(mended(), tmp_path)
+
+    with pytest.raises(Malformed, match=said):
+        write(it, Format.MARKDOWN, UTC, template)
+
+
+def test_an_incident_that_people_ended_says_how(tmp_path: Path) -> None:
+    court = Court()
+    court.open()
+    ending = Ended(court.command(), CHECKOUT, court.incident.version, Ending.FALSE_ALARM, "a test")
+    court.say(OPERATOR, ending)
+
+    assert "People ended it as false-alarm" in told(court, tmp_path).summary
+
+
+@pytest.mark.parametrize(
+    ("ms", "words"),
+    [(449, "0.4 s"), (9_960, "10 s"), (59_700, "1 min"), (125_000, "2 min 5 s"), (187_200_000, "2 d 4 h")],
+)  # fmt: skip
+def test_spans_are_told_as_people_tell_them(ms: int, words: str) -> None:
+    assert span_in_words(ms) == words

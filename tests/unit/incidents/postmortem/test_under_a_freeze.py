@@ -1,0 +1,113 @@
+"""An outage that a freeze prolonged is not told as one that the swarm was slow at, or mended alone."""
+
+from pathlib import Path
+
+import pytest
+
+from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
+from engine.core.types import Frozen, Outdated, Policy, Thawed
+from engine.incidents.postmortem.history import Past
+from engine.incidents.postmortem.model import Postmortem
+from engine.incidents.views.summaries import ended
+from engine.incidents.views.timelines import Story
+from tests.court import AGENTS, CHECKOUT, DIAGNOSIS, OPERATOR, Court, restart
+from tests.unit.consensus.ledger.notary import Notary
+from tests.unit.incidents.postmortem.clerk import CRASH, write_down
+
+
+def held(rules: Rules = DRILL_RULES) -> Court:
+    """Frozen before payments crashed; all agents are for a restart."""
+    court = Court(rules, probe=False)
+    court.say(OPERATOR, Frozen(court.command()))
+    court.open()
+    court.say(DIAGNOSIS, CRASH)
+    court.propose(restart())
+    court.accept(*AGENTS)
+    return court
+
+
+def told_of(court: Court, folder: Path) -> Postmortem:
+    past = Past(write_down(court, folder), folder / "cache")
+    try:
+        return past.postmortem(CHECKOUT)
+    finally:
+        past.close()
+
+
+def test_while_it_lasts_nobody_is_said_to_work_on_it_and_the_thaw_comes_first(
+    tmp_path: Path,
+) -> None:
+    told = told_of(held(), tmp_path)
+
+    assert "repairs nothing while automation is frozen" in told.summary
+    assert "working on it" not in told.summary
+    assert told.tasks[0].command == "main.py thaw"
+
+
+def test_afterwards_it_is_told_how_long_it_held_and_who_ended_it(tmp_path: Path) -> None:
+    court = held()
+    court.say(OPERATOR, Thawed(court.command()))
+    court.certify()
+    court.act()
+    court.recover()
+
+    told = told_of(court, tmp_path)
+
+    assert "A freeze held the swarm back for 8.0 s." in told.summary
+    assert f"once {OPERATOR} had let automation go on" in told.summary
+    assert all(it.command != "main.py thaw" for it in told.tasks)
+
+
+def test_a_plan_that_it_outlasted_is_not_called_refused(tmp_path: Path) -> None:
+    court = held()
+    plan = court.proposal.digest
+    court.say(OPERATOR, Thawed(court.command()))
+    for agent in AGENTS[:2]:
+        court.say(agent, Outdated(CHECKOUT, plan))
+
+    assert [it.outcome for it in told_of(court, tmp_path).tries] == ["not done: it was out of date"]
+
+
+def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
+    court = Court(probe=False)
+    court.open()
+    court.say(DIAGNOSIS, CRASH)
+    court.run_to_acted(restart())
+    court.say(OPERATOR, Frozen(court.command()))
+    court.say(OPERATOR, Thawed(court.command()))
+    court.recover()
+
+    summary = told_of(court, tmp_path).summary
+
+    assert "by itself, so nobody had to act" in summary
+    assert "freeze" not in summary
+
+
+def test_no_thaw_is_asked_for_where_the_swarm_may_only_observe(tmp_path: Path) -> None:
+    observe = Rules(automation=Automation(Policy.OBSERVE, Policy.OBSERVE, Policy.OBSERVE))
+
+    assert all(it.command != "main.py thaw" for it in told_of(held(observe), tmp_path).tasks)
+
+
+@pytest.mark.parametrize("was_frozen", [True, False])
+def test_the_last_message_tells_of_a_thaw_only_if_it_ended_a_freeze(
+    tmp_path: Path, was_frozen: bool
+) -> None:
+    court = held() if was_frozen else Court(probe=False)
+    if not was_frozen:
+        court.open()
+    court.say(OPERATOR, Thawed(court.command()))
+    if was_frozen:
+        court.certify()
+        court.act()
+    else:
+        court.run_to_acted(restart())
+    court.recover()
+    council = court.new_council()
+    story = Story(council)
+    for entry, said in zip(Notary(court, tmp_path).entries, court.log, strict=True):
+        story.ordered(entry, council.apply(*said), 1_000 * entry.sequence_number)
+
+    (last,) = ended(council, story)
+
+    assert ("had let automation go on" in repr(last)) is was_frozen

@@ -1,0 +1,202 @@
+"""Runbooks found by a model on this machine: by a small one that knows two synonyms, and by the real one."""
+
+import os
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import numpy as np
+import pytest
+from numpy.typing import NDArray
+
+from engine.config.loader import Runbooks
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.incidents.runbooks import embedding_search as by_model
+from engine.incidents.runbooks.embedding_search import ByModel
+from engine.incidents.runbooks.encoder import open_encoder
+from engine.incidents.runbooks.entry import Question
+from engine.incidents.runbooks.instance_search import model_of, runbooks_of
+from engine.incidents.runbooks.keyword_search import Library
+from engine.incidents.runbooks.search_index import Shelf
+from main import main
+from tests.vectors import vector
+
+MAIN = Path(__file__).resolve().parents[4] / "main.py"
+MINILM = "Xenova/all-MiniLM-L6-v2"
+RUNBOOKS = {
+    "disk.md": "# A disk is full\n\nDelete old journals.",
+    "payments/latency.md": "# Payments answers late\n\nIts latency grows with its pool.",
+    "orders/queue.md": "# The queue of orders grows\n\nA consumer waits: restart it.",
+}
+
+
+class Small:
+    """Counts words."""
+
+    def __init__(self) -> None:
+        self.read: list[str] = []
+
+    def vector(self, text: str) -> NDArray[np.float32]:
+        self.read.append(text)
+        return np.array(vector(text), np.float32)
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Path:
+    folder = tmp_path / "runbooks"
+    for name, text in RUNBOOKS.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+    return folder
+
+
+@pytest.fixture
+def near(folder: Path) -> Library:
+    library = Library(Shelf(), ("payments", "orders"))
+    library.take_runbooks(folder)
+    return library
+
+
+def keys(finder: ByModel, question: Question, most: int = 5) -> list[str]:
+    return [it.entry.key for it in finder.find(question, most)]
+
+
+def test_a_runbook_is_found_that_has_none_of_the_words(near: Library) -> None:
+    finder = ByModel(near, "small", Small)
+
+    assert near.find(Question("ssd")) == []
+    [found] = finder.find(Question("ssd"), 1)
+
+    assert (found.entry.key, found.excerpt) == ("disk.md", "Delete old journals.")
+    assert finder.said == "small"
+
+
+def test_each_runbook_is_read_once_and_anew_when_it_changes(folder: Path, near: Library) -> None:
+    small = Small()
+    finder = ByModel(near, "small", lambda: small)
+    finder.find(Question("ssd"))
+    finder.find(Question("ssd"))
+    assert len(small.read) == len(RUNBOOKS) + 2
+
+    (folder / "disk.md").write_text("# Certificates\n\nRenew them in time.")
+    near.take_runbooks(folder)
+
+    assert keys(finder, Question("renew"), 1) == ["disk.md"]
+    assert len(small.read) == len(RUNBOOKS) + 4
+
+
+def test_it_keeps_to_the_service_that_is_asked_for(near: Library) -> None:
+    finder = ByModel(near, "small", Small)
+
+    assert keys(finder, Question("slow", "payments")) == ["payments/latency.md"]
+    assert keys(finder, Question("slow", "orders")) == []
+
+
+def test_what_is_like_no_runbook_finds_none(near: Library) -> None:
+    assert keys(ByModel(near, "small", Small), Question("weather forecast")) == []
+
+
+def test_many_new_runbooks_are_read_in_several_searches(
+    near: Library, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(by_model, "MOST_AT_ONCE", 2)
+    finder = ByModel(near, "small", Small)
+
+    finder.find(Question("ssd"))
+    assert "not read all" in finder.said
+    finder.find(Question("ssd"))
+    assert finder.said == "small"
+
+
+def test_without_a_model_words_find_and_one_line_says_why(
+    folder: Path,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    asked = ["runbook", "--folder", str(folder)]
+
+    assert main([*asked, "--model", str(folder), "disk", "full"]) == 0
+
+    said = capsys.readouterr()
+    assert "A disk is full" in said.out
+    [line] = [it for it in said.err.splitlines() if "what they mean" in it]
+    assert "lacks tokenizer.json" in line
+
+
+@pytest.mark.parametrize("name", ["minilm", "https://huggingface.co/x/y", "../none", ""])
+def test_what_is_no_model_is_said(name: str) -> None:
+    with pytest.raises(Malformed):
+        open_encoder(name or "a/b/c")
+
+
+def test_a_model_in_a_folder_is_known_from_the_settings_on(tmp_path: Path) -> None:
+    (tmp_path / "minilm").mkdir()
+    settings = tmp_path / "fleet.toml"
+
+    assert Runbooks("books", "minilm").model_beside(settings) == str(tmp_path / "minilm")
+    assert Runbooks("books", MINILM).model_beside(settings) == MINILM
+    assert Runbooks("books").model_beside(settings) == ""
+
+
+def test_a_run_knows_its_folder_and_its_model(tmp_path: Path) -> None:
+    paths = RunPaths(tmp_path)
+    paths.runbooks.write_text("/ops/runbooks\n")  # As it was written before there were models.
+    assert (runbooks_of(tmp_path), model_of(tmp_path)) == (Path("/ops/runbooks"), "")
+
+    paths.runbooks.write_text(f"/ops/runbooks\n{MINILM}\n")
+    assert (runbooks_of(tmp_path), model_of(tmp_path)) == (Path("/ops/runbooks"), MINILM)
+
+
+@pytest.mark.filterwarnings("default")
+def test_the_real_model_knows_what_is_meant(near: Library) -> None:
+    pytest.importorskip("onnxruntime", reason="needs the extra meaning")
+    finder = ByModel(near, MINILM, lambda: open_encoder(MINILM))
+
+    assert keys(finder, Question("no room left for new files"), 1) == ["disk.md"]
+    assert keys(finder, Question("work piles up and nobody takes it"), 1) == ["orders/queue.md"]
+    assert finder.said == MINILM
+
+
+def test_a_hub_that_does_not_answer_is_named_at_once(folder: Path, tmp_path: Path) -> None:
+    pytest.importorskip("onnxruntime", reason="needs the extra meaning")
+    asked = [
+        sys.executable,
+        str(MAIN),
+        "runbook",
+        "--folder",
+        str(folder),
+        "--model",
+        "a/b",
+        "disk",
+    ]
+    with socket.socket() as nobody:
+        nobody.bind(("127.0.0.1", 0))  # Nobody listens there.
+        hub = f"127.0.0.1:{nobody.getsockname()[1]}"
+        own = {
+            "HF_ENDPOINT": f"http://{hub}",
+            "HF_HOME": str(tmp_path),
+            "XDG_STATE_HOME": str(tmp_path),
+        }
+        ended = subprocess.run(
+            asked, env=os.environ | own, capture_output=True, text=True, timeout=60, check=True
+        )
+
+    assert "A disk is full" in ended.stdout
+    assert f"a/b: {hub} cannot be reached or refuses it; name a folder" in ended.stderr
+
+
+def test_onnxruntime_is_imported_with_its_telemetry_switched_off(tmp_path: Path) -> None:
+    (tmp_path / "onnxruntime.py").write_text(
+        "import os, sys; print(os.environ.get('ORT_DISABLE_TELEMETRY')); sys.exit()"
+    )
+    program = "from engine.incidents.runbooks.encoder import Encoder; Encoder(None, '')"
+    environment = {"PYTHONPATH": f"{tmp_path}{os.pathsep}{MAIN.parent}"}
+
+    printed = subprocess.check_output((sys.executable, "-c", program), env=environment, text=True)
+
+    assert printed == "1\n"

@@ -1,0 +1,28 @@
+"""YAML front matter as formatters wrap it."""
+
+import pytest
+
+from engine.incidents.runbooks.markdown import runbook
+
+TITLE = "Billing is slow when the pool is empty"
+
+
+@pytest.mark.parametrize(
+    "written",
+    [
+        ">-\n  Billing is slow when\n  the pool is empty",
+        "|2 # wrapped\n  Billing is slow when\n\n  the pool is empty",
+        "Billing is slow when\n  the pool is empty",
+        '"Billing is slow when\n  the pool is empty"',
+        "\n  'Billing is slow when\n  the pool is empty'",
+    ],
+)
+def test_a_wrapped_title_is_read_whole(written):
+    entry = runbook("a.md", f"---\ntitle: {written}\nservice: billing\n---\nText")
+
+    assert (entry.title, entry.services) == (TITLE, ("billing",))
+
+
+@pytest.mark.parametrize("written", ["[\n  billing,\n  db,\n]", "\n- billing\n# old\n- db"])
+def test_a_wrapped_list_is_read_whole(written):
+    assert runbook("a.md", f"---\nservices: {written}\n---\nText").services == ("billing", "db")

@@ -1,0 +1,247 @@
+"""What helps is found: among runbooks that change, and among incidents of the past."""
+
+from pathlib import Path
+
+import pytest
+
+from engine.cli.doctor_settings import examine_settings
+from engine.config.loader import prepare
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.incidents.runbooks import directory as folder_module
+from engine.incidents.runbooks.entry import Entry, Question, Source
+from engine.incidents.runbooks.incident_entries import entries_of
+from engine.incidents.runbooks.keyword_search import Library, open_library
+from engine.incidents.runbooks.search_index import Marked, Shelf
+from engine.stream.past_incidents import PastIncident
+from main import main
+from tests.court import SHOP
+from tests.unit.incidents.postmortem.clerk import mended, write_down
+
+RUNBOOKS = {
+    "payments/latency.md": "# Payments answers late\n\nCount the connections of its pool.",
+    "disk.md": "# A disk is full\n\nDelete old journals: journalctl --vacuum-size=1G",
+    "KubePodCrashLooping.md": "A pod restarts again and again. Read the log of the run before.",
+    "notes.txt": "# Not a runbook: disk disk disk",
+    ".git/disk.md": "# Not one either: disk disk disk",
+}
+
+
+@pytest.fixture
+def ours(tmp_path: Path) -> Path:
+    folder = tmp_path / "runbooks"
+    for name, text in RUNBOOKS.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+    return folder
+
+
+def library_of(folder: Path) -> Library:
+    library = Library(Shelf(), ("payments", "orders"))
+    assert library.take_runbooks(folder) == ()
+    return library
+
+
+def keys(library: Library, text: str, service: str = "", kind: str = "") -> list[str]:
+    return [it.entry.key for it in library.find(Question(text, service, kind))]
+
+
+def crashed(number: int, status: str = "recovered", service: str = "payments") -> PastIncident:
+    return PastIncident(
+        key=f"shop/{service}#{number}",
+        title=f"{service} crash",
+        status=status,
+        opened_ms=1_790_000_000_000 + number,
+        service=service,
+        kind="crash",
+        services=(service,),
+        repair=f"restarted {service}",
+        words=("connection to <ip> timed out",),
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "key"),
+    [
+        ("payments are slow, is it the connection pool?", "payments/latency.md"),
+        ("no space left on the disks", "disk.md"),
+        ("KubePodCrashLooping", "KubePodCrashLooping.md"),
+        ('pods "crash looping" AND (NOT x*) OR ^', "KubePodCrashLooping.md"),
+    ],
+)
+def test_a_runbook_is_found_by_the_words_of_who_needs_it(ours: Path, text: str, key: str) -> None:
+    library = library_of(ours)
+
+    assert keys(library, text)[0] == key
+    assert len(library) == 3
+
+
+def test_a_service_is_helped_by_what_is_about_it_or_about_any(ours: Path) -> None:
+    library = library_of(ours)
+
+    assert keys(library, "connections disk", service="orders") == ["disk.md"]
+    assert {*keys(library, "connections disk", service="payments")} == {
+        "disk.md",
+        "payments/latency.md",
+    }
+
+
+def test_only_what_changed_is_read_again(ours: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    library = library_of(ours)
+    read, real = [], folder_module.read
+    monkeypatch.setattr(
+        "engine.incidents.runbooks.keyword_search.read",
+        lambda *its: (read.append(its[1]), real(*its))[1],
+    )
+    (ours / "disk.md").write_text("# The certificate has expired")
+    (ours / "KubePodCrashLooping.md").unlink()
+
+    library.take_runbooks(ours)
+
+    assert read == ["disk.md"]
+    assert keys(library, "expired certificates") == ["disk.md"]
+    assert keys(library, "journals") == keys(library, "pod") == []
+
+
+def test_what_cannot_be_read_is_said(ours: Path) -> None:
+    (ours / "gone.md").symlink_to(ours / "nowhere.md")
+    library = Library(Shelf())
+
+    (said,) = library.take_runbooks(ours)
+
+    assert said == f"{ours / 'gone.md'}: No such file or directory"
+    with pytest.raises(Malformed, match="no folder of runbooks is here"):
+        library.take_runbooks(ours / "nowhere")
+
+
+def test_the_past_is_found_with_what_helped_again_and_again(ours: Path) -> None:
+    library = library_of(ours)
+    library.take_incidents([crashed(1), crashed(2, "handed over"), crashed(3, "unfounded")])
+
+    incident, pattern = library.find(Question("payments is down"), 2)
+    assert {incident.entry.source, pattern.entry.source} <= {Source.INCIDENT, Source.PATTERN}
+    (found,) = library.find(Question("payments down", source=Source.PATTERN))
+    assert found.entry.title == "payments crash: 2 times since 2026-09-21"
+    assert "restarted payments: it helped 1 of 2 times" in found.entry.text
+
+    library.take_incidents([crashed(1)])
+    assert not library.find(Question("payments down", source=Source.PATTERN))
+
+
+def test_an_incident_gets_the_runbook_that_is_about_it_or_none(ours: Path) -> None:
+    library = library_of(ours)
+    slow = PastIncident("a#1", "payments slow", "open", 1, service="payments", kind="slow")
+    orders = PastIncident("a#2", "orders errors", "open", 1, service="orders", kind="errors")
+
+    found = library.runbook_for(slow)
+
+    assert found is not None
+    assert found.key == "payments/latency.md"
+    assert library.runbook_for(orders) is None
+
+
+def test_rare_words_are_compared_where_common_ones_would_take_too_long(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("engine.incidents.runbooks.search_index.MOST_MATCHES", 10)
+    shelf = Shelf()
+    shelf.change(
+        Source.RUNBOOK,
+        [
+            Marked(Entry(Source.RUNBOOK, str(n), "a service", f"common {'rare' * (n == 7)}"), "")
+            for n in range(50)
+        ],
+    )
+
+    assert [it.entry.key for it in shelf.find(Question("common rare service"))] == ["7"]
+    assert len(shelf.find(Question("common"))) == 5
+
+
+def test_a_damaged_cache_is_begun_anew(ours: Path, tmp_path: Path) -> None:
+    cache = tmp_path / "cache"
+    for _ in range(2):
+        library = open_library((), ours, cache=cache)
+        library.take_runbooks(ours)
+        assert len(library) == 3
+        library.close()
+        (kept,) = cache.glob("*.sqlite")
+        kept.write_bytes(b"no database at all" * 100)
+
+
+def test_entries_of_an_empty_past() -> None:
+    assert entries_of([]) == []
+
+
+# --- the command ----------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+
+
+@pytest.mark.usefixtures("cache")
+def test_the_command_finds_what_helps_with_the_newest_incident(
+    ours: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (ours / "payments" / "down.md").write_text("# Payments does not run\n\nRestart it by hand.")
+    ledger = write_down(mended(), tmp_path)
+
+    assert main(["runbook", "--ledger", str(ledger), "--folder", str(ours)]) == 0
+
+    said = capsys.readouterr()
+    assert "for shop/checkout#1, payments crashed:" in said.err
+    assert said.out.startswith(f"RUNBOOKS\n\nPayments does not run\n  {ours}/payments/down.md\n")
+    assert "HAPPENED BEFORE" not in said.out, "it is not its own past"
+
+    assert main(["runbook", "--ledger", str(ledger), "payments", "timed", "out"]) == 0
+    said = capsys.readouterr()
+    assert f"main.py incident show 1 --ledger {ledger}" in said.out
+    assert "no runbooks of yours" in said.err
+
+
+@pytest.mark.usefixtures("cache")
+def test_the_command_needs_no_run(ours: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["runbook", "--folder", str(ours), "disk", "--json"]) == 0
+    assert '"key": "disk.md"' in capsys.readouterr().out
+    assert main(["runbook", "--folder", str(ours), "unheard-of"]) == 1
+    assert "nothing fits “unheard-of” among 3 entries" in capsys.readouterr().out
+
+
+@pytest.mark.usefixtures("cache")
+def test_an_incidents_story_names_the_runbook_of_the_settings(
+    ours: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    paths = RunPaths(tmp_path / "run")
+    paths.make()
+    (tmp_path / "shop.toml").write_text(
+        f'fleet = "{SHOP}"\n[runbooks]\nfolder = "runbooks"\n', encoding="utf-8"
+    )
+    (ours / "payments" / "down.md").write_text("# Payments does not run\n\nRestart it by hand.")
+    prepare(tmp_path / "shop.toml", paths)
+    found = {it.name: it.detail for it in examine_settings(tmp_path / "shop.toml")}
+    assert found["runbooks"] == f"4 in {ours}"
+    write_down(mended(), paths.engine)
+
+    assert main(["incident", "show", "--run-dir", str(paths.root)]) == 0
+    told = "".join(capsys.readouterr().out.split())  # A long path takes several lines.
+    assert f"runbookPaymentsdoesnotrun({ours}/payments/down.md)" in told
+
+    for path in sorted(ours.rglob("*"), reverse=True):
+        path.rmdir() if path.is_dir() else path.unlink()
+    ours.rmdir()
+    assert main(["incident", "show", "--run-dir", str(paths.root)]) == 0
+    assert "no folder of runbooks is here" in " ".join(capsys.readouterr().out.split())
+
+
+def test_other_words_for_the_same_are_looked_for_after_the_very_ones(ours: Path) -> None:
+    library = library_of(ours)
+
+    assert keys(library, "no storage left")[0] == "disk.md"
+    assert keys(library, "slow payments")[0] == "payments/latency.md"
+    assert keys(library, "pancakes") == []
+    # What has the very word comes first, whatever the others say.
+    found = library.find(Question("journals pods"))
+    assert [it.entry.key for it in found] == ["KubePodCrashLooping.md", "disk.md"]
+    assert [it.score for it in found] == sorted((it.score for it in found), reverse=True)

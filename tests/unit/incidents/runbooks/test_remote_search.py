@@ -1,0 +1,250 @@
+"""Runbooks found by what they mean: through the real adapters, a server that speaks as Bedrock does, and its failures."""
+
+import asyncio
+from collections.abc import Generator
+from functools import partial
+from pathlib import Path
+
+import aiohttp
+import pytest
+
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.incidents.runbooks.entry import Found, Question, Source
+from engine.incidents.runbooks.instance_search import RunLibrary
+from engine.incidents.runbooks.keyword_search import Library
+from engine.incidents.runbooks.remote_search import ByMeaning
+from engine.incidents.runbooks.search_index import Shelf
+from engine.llm.budget import Accounts
+from engine.llm.knowledge_base import KnowledgeBase
+from engine.llm.prices import NANO, Price
+from engine.llm.request_socket import serve_requests
+from engine.llm.search_request import Candidate, Lookup
+from engine.llm.semantic_search import Looker, looker_in
+from engine.llm.settings import Models, Most
+from engine.llm.titan import Titan
+from tests.bedrock_server import BedrockServer, bedrock_server
+from tests.model_server import open_model_server
+
+TITAN = "amazon.titan-embed-text-v2:0"
+RUNBOOKS = {
+    "disk.md": "# A disk is full\n\nDelete old journals.",
+    "payments/latency.md": "# Payments answers late\n\nIts latency grows with its pool.",
+    "orders/queue.md": "# The queue of orders grows\n\nA slow consumer, or none: restart it.",
+}
+BUCKET = "s3://ic-dev-archive/runbooks/"
+
+
+@pytest.fixture
+def server() -> Generator[BedrockServer]:
+    with bedrock_server() as it:
+        it.documents = {BUCKET + name: text for name, text in RUNBOOKS.items()}
+        yield it
+
+
+class Room:
+    """A library and a looker with its accounts."""
+
+    def __init__(self, folder: Path, server: BedrockServer) -> None:
+        self.folder = folder / "runbooks"
+        for name, text in RUNBOOKS.items():
+            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.folder / name).write_text(text)
+        self.near = Library(Shelf(), ("payments", "orders"))
+        self.near.take_runbooks(self.folder)
+        self.accounts = Accounts(folder / "models.sqlite")
+        self.server = server
+
+    def looker(self, models: Models | None = None, *, base: bool = False) -> Looker:
+        models = models or Models(bedrock=True)
+        return Looker(
+            models,
+            self.accounts,
+            SystemClock(),
+            KnowledgeBase("KB12345678", self.server.client) if base else None,
+            Titan(TITAN, partial(self.server.client, "bedrock-runtime")),
+        )
+
+    def by_meaning(self, looker: Looker) -> ByMeaning:
+        return ByMeaning(self.near, lambda lookup: asyncio.run(looker.look(lookup)))
+
+
+@pytest.fixture
+def room(tmp_path: Path, server: BedrockServer, monkeypatch: pytest.MonkeyPatch) -> Room:
+    # A busy machine may take seconds to load what a first question needs.
+    monkeypatch.setattr("engine.llm.semantic_search.WITHIN_S", 60.0)
+    return Room(tmp_path, server)
+
+
+def keys(found: list[Found]) -> list[str]:
+    return [it.entry.key for it in found]
+
+
+def test_a_knowledge_base_finds_what_no_word_does(room: Room) -> None:
+    question = Question("ssd", source=Source.RUNBOOK)
+    finder = room.by_meaning(room.looker(base=True))
+
+    assert room.near.find(question) == []
+    [found] = finder.find(question, 1)
+
+    assert found.entry == room.near.runbook_at(["disk.md"])
+    assert "Delete old journals." in found.excerpt
+    assert finder.said == "KB12345678"
+    assert 0 < room.accounts.spent_usd(0) < 0.0001
+
+
+def test_a_runbook_that_lies_nowhere_here_is_read_from_the_base(room: Room) -> None:
+    address = "https://wiki.example.com/dns"
+    room.server.documents = {address: "# Names are not found\n\nAsk the resolver."}
+
+    [found] = room.by_meaning(room.looker(base=True)).find(Question("resolver"))
+
+    assert (found.entry.key, found.entry.title) == (address, "Names are not found")
+
+
+def test_a_base_answers_for_one_service_too(room: Room) -> None:
+    found = room.by_meaning(room.looker(base=True)).find(Question("slow", "payments"))
+
+    assert keys(found) == ["payments/latency.md"]
+
+
+def test_vectors_put_in_order_what_words_have_found(room: Room) -> None:
+    question = Question("slow payments orders", source=Source.RUNBOOK)
+    looker = room.looker()
+    finder = room.by_meaning(looker)
+
+    found = finder.find(question)
+    asked = len(room.server.asked)
+
+    assert sorted(keys(found)) == ["orders/queue.md", "payments/latency.md"]
+    assert finder.said == TITAN
+    assert asked == 3
+    # A runbook is paid for once.
+    finder.find(Question("payments orders slow slow", source=Source.RUNBOOK))
+    assert len(room.server.asked) == asked + 1
+    words = sum(len(str(body["inputText"]).split()) for _, body in room.server.asked)
+    assert round(room.accounts.spent_usd(0) * NANO) == words * 20
+
+
+@pytest.mark.parametrize(
+    ("status", "code", "said"),
+    [
+        (403, "AccessDeniedException", "allow bedrock:Retrieve"),
+        (404, "ResourceNotFoundException", "no such knowledge base"),
+        (429, "ThrottlingException", "ThrottlingException"),
+    ],
+)
+def test_words_stay_where_a_base_fails_and_it_is_said(
+    room: Room, status: int, code: str, said: str
+) -> None:
+    room.server.faults = [(status, code)] * 2
+    looker = room.looker(base=True)
+    looker_without_titan = Looker(Models(bedrock=True), room.accounts, SystemClock(), looker._base)
+    finder = room.by_meaning(looker_without_titan)
+
+    assert keys(finder.find(Question("disk full"))) == ["disk.md"]
+    assert said in finder.said
+
+
+def test_who_gives_no_vector_is_not_believed(room: Room) -> None:
+    room.server.without_vector = True
+    finder = room.by_meaning(room.looker())
+
+    assert keys(finder.find(Question("disk full"))) == ["disk.md"]
+    assert "gave no vector" in finder.said
+
+
+def test_nobody_waits_long_for_a_better_order(room: Room, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("engine.llm.semantic_search.WITHIN_S", 0.05)
+    room.server.silent.set()
+    finder = room.by_meaning(room.looker())
+
+    assert keys(finder.find(Question("disk full"))) == ["disk.md"]
+    assert "no answer within" in finder.said
+    assert room.accounts.spent_usd(0) > 0, "what broke off counts in full"
+
+
+def test_nothing_is_asked_beyond_the_budget_or_without_a_price(room: Room) -> None:
+    poor = Models(bedrock=True, most=Most(day=0.0))
+    unknown = Models(bedrock=True, price={TITAN: Price(0.02, 0.0)})
+    finder = room.by_meaning(room.looker(poor))
+
+    assert keys(finder.find(Question("disk full"))) == ["disk.md"]
+    assert "raise day in [models.most]" in finder.said
+    assert room.server.asked == []
+    looker = Looker(
+        unknown, room.accounts, SystemClock(),
+        titan=Titan("nobodys.model", partial(room.server.client, "bedrock-runtime")),
+    )  # fmt: skip
+    finder = room.by_meaning(looker)
+    finder.find(Question("disk full"))
+    assert "nobody knows what it costs" in finder.said
+
+
+def test_a_secret_in_a_question_or_a_runbook_stays_here(room: Room) -> None:
+    token = "ghp_" + "a1B2" * 9
+    (room.folder / "disk.md").write_text(f"# A disk is full\n\ncurl -H 'Authorization: {token}'")
+    room.near.take_runbooks(room.folder)
+
+    room.by_meaning(room.looker()).find(Question(f"disk full {token}"))
+
+    assert room.server.asked
+    assert token not in str(room.server.asked)
+
+
+async def test_a_server_of_ones_own_serves_as_well(room: Room) -> None:
+    async with open_model_server() as server, aiohttp.ClientSession() as session:
+        models = Models(url=server.url, embedding="minilm")
+        looker = looker_in(models, room.accounts, SystemClock(), session)
+        candidates = (
+            Candidate("queue.md", "The consumer waits", 1.0),
+            Candidate("disk.md", "The disk is full of journals " * 100, 1.0),
+        )
+
+        hits = await looker.look(Lookup("ssd full of journals", 2, candidates))
+
+    assert (hits.by, hits.why) == ("minilm", "")
+    assert [it.place for it in hits.hits] == ["disk.md", "queue.md"]
+    assert {str(it["model"]) for it in server.asked} == {"minilm"}
+    assert room.accounts.spent_usd(0) == 0, "a server on this machine bills nothing"
+
+
+async def test_a_run_asks_its_scribe(
+    room: Room, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("platformdirs.user_cache_path", lambda _: tmp_path / "cache")
+    paths = RunPaths(tmp_path / "run")
+    paths.root.mkdir()
+    found: list[str] = []
+
+    def search() -> str:
+        library = RunLibrary(paths.root / "ledger.sqlite", room.folder)
+        try:
+            found[:] = keys(library.find(Question("disk is full of storage")))
+            return library.said
+        finally:
+            library.close()
+
+    async def write(*_: object) -> None:
+        raise AssertionError("nothing is to be written")
+
+    assert await asyncio.to_thread(search) == ""
+    async with serve_requests(paths.scribe_socket, write, room.looker(base=True).look):
+        assert await asyncio.to_thread(search) == "KB12345678"
+        assert found[0] == "disk.md"
+    # One that nobody told whom to ask says nothing.
+    nobody = looker_in(Models(url="http://127.0.0.1:1/v1"), room.accounts, SystemClock())
+    async with serve_requests(paths.scribe_socket, write, nobody.look):
+        assert await asyncio.to_thread(search) == ""
+        assert found == ["disk.md"]
+    paths.scribe_socket.touch()
+    assert await asyncio.to_thread(search) == "the run's scribe does not answer"
+    assert found == ["disk.md"]
+
+
+async def test_what_is_not_asked_costs_nothing(room: Room) -> None:
+    looker = room.looker()
+
+    assert (await looker.look(Lookup("", 5))).hits == ()
+    assert (await looker.look(Lookup("disk", 5))).hits == ()
+    assert room.server.asked == []

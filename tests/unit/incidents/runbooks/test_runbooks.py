@@ -1,0 +1,70 @@
+"""A runbook is read as its author wrote it, whatever editor, encoding and dialect he used."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from engine.incidents.runbooks.encoding import decoded
+from engine.incidents.runbooks.markdown import runbook
+from engine.incidents.runbooks.terms import words_of
+
+SERVICES = ("payments", "order-service", "gateway")
+TEXT = "# Käse läuft über\r\n\r\nWärme — prüfen\r\n"
+
+
+@pytest.mark.parametrize(
+    "encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252"]
+)
+def test_any_encoding_is_read(encoding: str) -> None:
+    assert decoded(TEXT.encode(encoding)) == "# Käse läuft über\n\nWärme — prüfen\n"
+
+
+@given(st.binary(max_size=400))
+def test_any_bytes_are_some_runbook(data: bytes) -> None:
+    entry = runbook("x/y.md", decoded(data), SERVICES)
+
+    assert entry.title
+    assert "\0" not in entry.text
+
+
+@pytest.mark.parametrize(
+    ("text", "title"),
+    [
+        ("# Disk *full*\n", "Disk full"),
+        ("Disk full\n=========\ntext", "Disk full"),
+        ("intro\n\n## [Disk](http://x) full ##\n", "Disk full"),
+        ("```sh\n# no heading\n```\n# Disk full", "Disk full"),
+        ("<!-- # old -->\n<h1 align=center>Disk <b>full</b></h1>", "Disk full"),
+        ("---\ntitle: 'Disk full'\n---\n# Something else", "Disk full"),
+        ("+++\ntitle = 'Disk full'\n+++\n# Something else", "Disk full"),
+        ("only text", "Node Filesystem Space Filling Up"),
+        ("", "Node Filesystem Space Filling Up"),
+    ],
+)
+def test_the_title_is_found_as_people_write_it(text: str, title: str) -> None:
+    assert runbook("node/NodeFilesystemSpaceFillingUp.md", text).title == title
+
+
+@pytest.mark.parametrize(
+    ("path", "text", "services"),
+    [
+        ("a.md", "---\nservices: [Payments, OrderService]\n---\n", ("payments", "order-service")),
+        ("a.md", "---\nservice:\n  - gateway  # the door\n---\n", ("gateway",)),
+        ("a.md", "+++\nservices = ['payments']\n+++\n", ("payments",)),
+        ("payments/slow.md", "# It is slow", ("payments",)),
+        ("a.md", "# The order service does not answer", ("order-service",)),
+        ("a.md", "# Repayments are late", ()),
+        ("a.md", "---\nan aside\n---\npayments", ()),
+    ],
+)
+def test_the_services_are_those_that_it_names(
+    path: str, text: str, services: tuple[str, ...]
+) -> None:
+    assert runbook(path, text, SERVICES).services == services
+
+
+def test_a_question_is_asked_by_its_telling_words() -> None:
+    assert words_of('Why is the "KubePod" of order_service slow, slow?') == (
+        *("kubepod", "kube", "pod", "order_service", "order", "service"),
+        "slow",
+    )

@@ -1,0 +1,118 @@
+"""Whatever holds a repair back stands beside it, in words that people can do something with."""
+
+import pytest
+
+from engine.consensus.cluster.certificate import certificate_digest
+from engine.consensus.cluster.policy import Automation, Rules
+from engine.core.types import (
+    CommandId,
+    Explained,
+    Frozen,
+    OutcomeKind,
+    Paused,
+    Policy,
+    Step,
+)
+from engine.incidents.views import Projection
+from engine.incidents.views.alarms import handed_over
+from engine.incidents.views.situation import troubles
+from engine.telemetry.sliding_window import SlidingWindow
+from tests.court import ACTUATOR, AGENTS, MANIFEST, OPERATOR, PAYMENTS, Court, restart
+from tests.unit.incidents.views.test_projection import Watched
+
+LIMIT = "too many actions in ten minutes: the policy allows 8"
+
+
+def certified(court):
+    court.open()
+    court.decide(restart())
+    court.certify()
+    return court
+
+
+def held(court):
+    row = Projection(court.council, SlidingWindow(MANIFEST)).state(1).incident
+    assert row is not None
+    return row.held
+
+
+def explain(court, why=LIMIT):
+    certificate = court.attempt.certificate
+    court.say(ACTUATOR, Explained(certificate_digest(certificate.body), 0, why))
+
+
+def test_a_certified_plan_says_what_keeps_the_actuator_from_it():
+    court = certified(Court())
+    assert held(court) == ""
+
+    explain(court)
+    (trouble,), _ = troubles(court.council, None, {})
+
+    assert held(court) == LIMIT
+    assert {fact.label: fact.words for fact in trouble.facts}["The swarm"] == f"waits: {LIMIT}"
+
+
+def test_the_actuators_words_stand_in_the_incidents_timeline():
+    court = certified(Watched())
+
+    explain(court)
+
+    assert ("explained", f"step 1: {LIMIT}") in [(it.kind, it.text) for it in court.state.timeline]
+
+
+def test_a_plan_that_lapsed_says_so_and_why():
+    court = certified(Court())
+    explain(court)
+
+    court.elapse(Step.ACT)
+
+    assert held(court) == f"its last plan lapsed before it was carried out: {LIMIT}"
+
+
+def test_what_was_done_in_the_end_is_not_told_as_held_back():
+    court = certified(Court(rules=Rules()))
+    explain(court)
+    court.act(OutcomeKind.DONE)
+    assert held(court) == ""
+
+    for _ in range(court.council.rules.limits.attempts):
+        court.elapse(Step.RECOVER)
+        court.elapse(Step.PLAN)
+    (alarm,) = handed_over(court.council)
+
+    assert LIMIT not in alarm.why
+
+
+@pytest.mark.parametrize(
+    ("operation", "said"),
+    [
+        (Frozen(CommandId("f")), "all automation is frozen: main.py thaw lets it go on"),
+        (
+            Paused(CommandId("p"), (PAYMENTS,), 1_800_000_000_000, "an upgrade"),
+            "people work on payments until 08:00:00 UTC: main.py resume payments ends that",
+        ),
+    ],
+)
+def test_what_people_ordered_is_named_with_the_command_that_ends_it(operation, said):
+    court = Court()
+    court.open()
+    court.propose(restart())
+
+    court.say(OPERATOR, operation)
+    if isinstance(operation, Paused):
+        court.incident.subject = PAYMENTS
+
+    assert held(court) == said
+
+
+def test_a_plan_that_nobody_approved_says_so_once_people_have_it():
+    court = Court(rules=Rules(automation=Automation(low=Policy.ASK)))
+    court.open()
+    court.propose(restart())
+    court.accept(*AGENTS[:3])
+    assert held(court) == "policy wants an operator's yes"
+
+    court.elapse(Step.APPROVE)
+
+    assert held(court) == "nobody approved its plan in time"
+    assert handed_over(court.council)[0].why == "nobody approved its plan in time"

@@ -1,0 +1,85 @@
+"""Whoever has restarted a service in vain is not told to restart it, nor to wait for it."""
+
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.core.lifecycle import Life, State, Who
+from engine.core.types import (
+    Alteration,
+    Altered,
+    Diagnosed,
+    Doer,
+    FaultKind,
+    Generation,
+    Hypothesis,
+    ServiceName,
+    Step,
+)
+from engine.incidents.views.alarms import handed_over
+from engine.telemetry.samples import LinkSeen, StatusSeen
+from engine.telemetry.sliding_window import USERS, SlidingWindow
+from tests.court import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, Court
+
+T = 1_800_000_000_000
+POSTGRES = ServiceName("postgres")
+
+
+def hanging(window: SlidingWindow, seconds: int, waits_for: tuple[ServiceName, ...] = ()) -> int:
+    """Payments was restarted at ``T``; connections wait for its answer, and users get none."""
+    life = Life(State.RESTARTED, T, Who.PERSON, up_ms=T)
+    for second in range(1, seconds + 1):
+        status = ServiceStatus(
+            PAYMENTS,
+            True,
+            Generation(7, T, ""),
+            life=life,
+            unanswered=5,
+            waits_for=waits_for,
+        )
+        window.add(StatusSeen(T + 1_000 * second, FleetStatus((status,))))
+    return T + 1_000 * seconds
+
+
+def given_up() -> Court:
+    court = Court()
+    court.open()
+    hang = Hypothesis(PAYMENTS, FaultKind.HANG, 940)
+    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, court.attempt.number, (hang,)))
+    for _ in range(court.rules.limits.attempts):
+        court.elapse(Step.PLAN)
+    return court
+
+
+def site() -> SlidingWindow:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    for asked in (1, 2, 3):
+        failed = max(0, asked - 1)
+        at_ms = T - 30_000 * (3 - asked) - 1
+        window.add(LinkSeen(at_ms, USERS, "gateway", asked, failed, busy_ms=5_000 * failed))
+    return window
+
+
+def told(seconds: int, *, waits_for: tuple[ServiceName, ...] = (), court: Court) -> str:
+    window = site()
+    now_ms = hanging(window, seconds, waits_for)
+    (alarm,) = handed_over(court.council, window, now_ms)
+    return alarm.in_words
+
+
+def test_a_start_has_its_time_first() -> None:
+    assert "it is still starting" in told(5, court=given_up())
+
+
+def test_a_restart_that_has_not_helped_is_called_so_with_what_it_waits_for() -> None:
+    said = told(15, waits_for=(POSTGRES,), court=given_up())
+
+    assert "somebody has restarted it, which has not helped" in said
+    assert "look at postgres, for which it waits" in said
+
+
+def test_what_was_changed_before_is_named() -> None:
+    court = given_up()
+    assert "such as a plugin or a setting" in told(15, court=court)
+
+    change = Altered(POSTGRES, Alteration.CONFIGURED, Doer.PERSON, T - 60_000)
+    court.council.lives[POSTGRES] = [change]
+
+    assert told(15, court=court).endswith("last: somebody changed the settings of postgres")

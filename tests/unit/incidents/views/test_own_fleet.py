@@ -1,0 +1,309 @@
+"""What screens show of a fleet that is not a rehearsal's: what is not known, why, and what exactly is done."""
+
+import pytest
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.consensus.cluster.policy import Automation, Rules
+from engine.core.lifecycle import NOT_YET, Life, State, Who
+from engine.core.types import (
+    Anomaly,
+    Diagnosed,
+    FaultKind,
+    Generation,
+    Hypothesis,
+    Opened,
+    Policy,
+    ServiceName,
+    Signal,
+    SignalKind,
+)
+from engine.incidents.views import Projection
+from engine.remediation.resources.bindings import Command, Supervisord
+from engine.stream.state import Health
+from engine.telemetry.samples import AlertSeen, HealthAnswer, HealthSeen, LinkSeen, StatusSeen
+from engine.telemetry.sliding_window import USERS, SlidingWindow
+from tests.court import AGENTS, ANOMALY, DIAGNOSIS, MANIFEST, Court, restart
+
+NOW_MS = 1_800_000_000_000
+ORDERS, PAYMENTS = ServiceName("orders"), ServiceName("payments")
+RESOURCES = {
+    ORDERS: Supervisord("/run/supervisor.sock", "orders"),
+    PAYMENTS: Command(("/opt/pay", "status"), ("/opt/pay", "restart", "all of it")),
+}
+
+
+def test_who_was_never_configured_is_named_with_the_reason_and_the_swarm_is_well() -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    projection = Projection(Court().council, window, RESOURCES)
+    run = Generation(7, 5, "1")
+    for second in range(10):
+        status = FleetStatus((ServiceStatus(ORDERS, True, run),))
+        window.add(StatusSeen(NOW_MS + 1_000 * second, status))
+
+    state = projection.state(NOW_MS + 9_500)
+
+    assert not window.is_stale(NOW_MS + 9_500)
+    assert state.notices[:2] == (
+        "no status of gateway, catalog, cart and 3 more: nothing is configured that gives it",
+        "no status of payments: what runs it does not answer",
+    )
+    assert state.services["orders"].health is Health.OK
+    assert (state.services["cart"].health, state.services["cart"].note) == (
+        Health.UNKNOWN,
+        "no status",
+    )
+
+
+def test_what_an_orchestrator_has_started_again_says_what_it_died_of() -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    run = Generation(7, NOW_MS, "1")
+    status = ServiceStatus(ORDERS, True, run, restarts=1, last_exit="out of memory")
+    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+
+    row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
+
+    assert (row.health, row.note) == (Health.OK, "started again after out of memory")
+
+
+@pytest.mark.parametrize(
+    ("answers", "health"), [((), Health.WARN), ((HealthAnswer.SILENT,), Health.BROKEN)]
+)
+def test_whom_a_signal_has_stopped_is_not_called_well(
+    answers: tuple[HealthAnswer, ...], health: Health
+) -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    for second, answer in enumerate(answers):
+        window.add(HealthSeen(NOW_MS + second, ORDERS, answer))
+    status = ServiceStatus(ORDERS, True, Generation(7, NOW_MS - 9_000_000, "1"), halted=True)
+    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+
+    row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
+
+    assert (row.health, row.note) == (health, "a signal has stopped it")
+
+
+@pytest.mark.parametrize(
+    ("life", "alive", "health", "note"),
+    [
+        (Life(State.STOPPED, NOW_MS, Who.PERSON), False, Health.WARN, "stopped by somebody"),
+        (
+            Life(State.RESTARTED, NOW_MS, Who.PERSON),
+            True,
+            Health.WARN,
+            "started just now by somebody else; judged from 08:00:25 UTC on",
+        ),
+        (Life(State.DEAD, NOW_MS), False, Health.BROKEN, "exited: code 3"),
+    ],
+)
+def test_somebodys_work_is_shown_as_such(
+    life: Life, alive: bool, health: Health, note: str
+) -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    status = ServiceStatus(ORDERS, alive, Generation(7, NOW_MS, "1"), "code 3", life=life)
+    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+
+    row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
+
+    assert (row.health, row.note) == (health, note)
+    assert bool(row.worked_on) == (health is Health.WARN)
+
+
+@pytest.mark.parametrize(
+    ("is_job", "pages_fail", "health", "note"),
+    [
+        (True, True, Health.OK, "has done its work"),
+        (False, False, Health.WARN, "not running: ended by itself, code 0"),
+        (False, True, Health.BROKEN, "not running: ended by itself, code 0"),
+    ],
+)
+def test_only_a_job_that_ended_well_has_done_its_work(
+    is_job: bool, pages_fail: bool, health: Health, note: str
+) -> None:
+    services = tuple(replace(it, job=is_job and it.name == ORDERS) for it in MANIFEST.service)
+    window = SlidingWindow(replace(MANIFEST, service=services), awaits_all=False)
+    ended = Life(State.ENDED, NOW_MS)
+    status = ServiceStatus(ORDERS, False, Generation(7, NOW_MS, "1"), "code 0", life=ended)
+    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+    window.add(LinkSeen(NOW_MS, USERS, "gateway", requests=0, errors=0))
+    window.add(LinkSeen(NOW_MS + 1_000, USERS, "gateway", requests=1, errors=int(pages_fail)))
+
+    row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
+
+    assert (row.health, row.note) == (health, note)
+
+
+def test_work_that_was_never_begun_is_not_called_done() -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    run = Generation(7, 0, "")
+    status = ServiceStatus(ORDERS, False, run, NOT_YET, life=Life(State.ENDED, 0))
+    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+
+    row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
+
+    assert (row.health, row.note) == (Health.OK, "has not run yet")
+
+
+def test_a_site_that_fails_its_users_says_whose_start_excuses_it_and_until_when() -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    before = Life(State.STARTING, NOW_MS - 9_000_000, up_ms=1)
+    restarted = Life(State.RESTARTED, NOW_MS + 58_000, Who.PERSON, up_ms=NOW_MS + 59_000)
+    for asked, failed in ((1, 0), (2, 0), (3, 1), (4, 2)):
+        at_ms = NOW_MS + 20_000 * asked
+        life = restarted if failed else before
+        runs = (
+            ServiceStatus(ORDERS, True, Generation(8, 1, "1"), life=before),
+            ServiceStatus(PAYMENTS, True, Generation(7, life.since_ms, "1"), life=life),
+        )
+        window.add(StatusSeen(at_ms - 1, FleetStatus(runs)))
+        window.add(LinkSeen(at_ms, USERS, ORDERS, asked, failed, 0, 80 * asked))
+
+    row = Projection(Court().council, window).state(NOW_MS + 81_000).services["orders"]
+
+    whose = "payments was started 20 s ago by somebody else; judged from 08:01:23 UTC on"
+    assert (row.health, row.note) == (Health.WARN, f"fails its users, as {whose}")
+
+
+def test_why_a_plan_waits_for_an_orchestrator_stands_in_its_place() -> None:
+    court = Court()
+    court.open()
+    crashed = Hypothesis(PAYMENTS, FaultKind.CRASH, 900, ())
+    court.say(DIAGNOSIS, Diagnosed(court.incident.key, 1, (crashed,)))
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    life = Life(State.DEAD, NOW_MS, again=True)
+    status = ServiceStatus(PAYMENTS, False, Generation(7, NOW_MS, "1"), "code 3", life=life)
+    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+
+    row = Projection(court.council, window).state(NOW_MS + 1_500).incident
+
+    assert row is not None
+    why = "payments is left alone, as its orchestrator is starting it again by itself"
+    assert row.plan == f"none yet: {why}"
+
+
+def test_calls_and_alerts_tell_of_a_service_whose_status_nobody_gives() -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    for second in range(8):
+        at_ms = NOW_MS + 1_000 * second
+        window.add(LinkSeen(at_ms, "orders", "payments", requests=10 * second, errors=5 * second))
+        window.add(LinkSeen(at_ms, "gateway", "orders", requests=10 * second))
+    window.add(AlertSeen(NOW_MS, "cart", "a", firing=True))
+
+    rows = Projection(Court().council, window).state(NOW_MS + 7_500).services
+
+    assert (rows["payments"].health, rows["payments"].errors) == (Health.BROKEN, 0.5)
+    assert rows["orders"].health is Health.OK
+    assert (rows["cart"].health, rows["cart"].note) == (Health.WARN, "an alert fires")
+
+
+def test_an_alert_makes_a_dead_service_no_better() -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window.add(StatusSeen(NOW_MS, FleetStatus((ServiceStatus(ORDERS, False, None),))))
+    window.add(AlertSeen(NOW_MS, "orders", "a", firing=True))
+
+    row = Projection(Court().council, window).state(NOW_MS + 500).services["orders"]
+
+    assert (row.health, row.note) == (Health.BROKEN, "is gone")
+
+
+def test_a_plan_that_waits_for_approval_shows_the_very_command() -> None:
+    court = Court(rules=Rules(automation=Automation(low=Policy.ASK)))
+    court.open()
+    court.propose(restart())
+    court.accept(*AGENTS[:3])
+
+    row = Projection(court.council, SlidingWindow(MANIFEST), RESOURCES).state(NOW_MS).incident
+
+    assert row is not None
+    assert row.needs_approval
+    assert row.plan.endswith(": /opt/pay restart 'all of it'")
+
+
+def test_a_notice_of_what_is_only_observed_shows_the_very_command_too() -> None:
+    court = Court(rules=Rules(automation=Automation(low=Policy.OBSERVE)))
+    court.open()
+    court.propose(restart())
+    court.accept(*AGENTS[:3])
+
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    notices = Projection(court.council, window, RESOURCES).state(NOW_MS).notices
+
+    (said,) = [it for it in notices if "may only observe here" in it]
+    assert "/opt/pay restart 'all of it'" in said
+
+
+def test_a_service_whose_users_are_not_served_is_broken_whatever_else_is_said_of_it() -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    for asked, failed in ((1, 0), (2, 1), (3, 2)):
+        window.add(LinkSeen(NOW_MS + 20_000 * asked, USERS, ORDERS, asked, failed, 0, 80 * asked))
+    now_ms = NOW_MS + 75_000
+    run = ServiceStatus(ORDERS, True, Generation(7, 5, "1"))
+    window.add(StatusSeen(now_ms, FleetStatus((run,))))
+
+    row = Projection(Court().council, window).state(now_ms).services["orders"]
+
+    assert (row.health, row.note) == (Health.BROKEN, "does not serve its users")
+
+
+def test_what_an_open_incident_is_about_is_not_called_well() -> None:
+    court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
+    runs = tuple(
+        ServiceStatus(it.name, True, Generation(7, NOW_MS - 9_000_000, "1"))
+        for it in MANIFEST.service
+    )
+    window.add(StatusSeen(NOW_MS, FleetStatus(runs)))
+    projection = Projection(court.council, window)
+    assert projection.state(NOW_MS).services["payments"].health is Health.OK
+
+    court.all_say(AGENTS[:2], Opened(court.council.next_key("payments"), (ANOMALY,)))
+
+    row = projection.state(NOW_MS + 1).services["payments"]
+    assert (row.health, row.note) == (Health.WARN, "agents see trouble here")
+
+
+def test_a_service_that_fails_its_callers_is_not_well_between_two_words_of_them() -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    up = ServiceStatus(PAYMENTS, True, Generation(7, 5, "1"))
+    for second in range(100):
+        at_ms = NOW_MS + 1_000 * second
+        window.add(StatusSeen(at_ms, FleetStatus((up,))))
+        if second % 15 == 0:
+            failed = max(0, second - 30)
+            window.add(LinkSeen(at_ms, "orders", "payments", requests=second, errors=failed))
+    projection = Projection(Court().council, window)
+
+    assert projection.state(NOW_MS + 99_000).services["payments"].health is Health.BROKEN
+    for second in range(100, 300):
+        window.add(StatusSeen(NOW_MS + 1_000 * second, FleetStatus((up,))))
+    assert projection.state(NOW_MS + 299_000).services["payments"].health is Health.OK
+
+
+@pytest.mark.parametrize(("page", "shown"), [("gateway", "payments"), ("catalog", "catalog")])
+def test_the_incident_that_users_feel_is_shown_first(page: str, shown: str) -> None:
+    court = Court()
+    for service in ("payments", "catalog"):
+        sign = Anomaly(Signal(ServiceName(service), SignalKind.LIVENESS), 0, 1_000, 3, 990)
+        court.all_say(AGENTS[:2], Opened(court.council.next_key(service), (sign,)))
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window.add(LinkSeen(NOW_MS, USERS, page, requests=1, errors=0))
+    window.add(LinkSeen(NOW_MS + 1_000, USERS, page, requests=2, errors=1))
+
+    state = Projection(court.council, window).state(NOW_MS + 1_500)
+
+    assert state.incident is not None
+    assert state.incident.key.startswith(f"shop/{shown}#")
+    assert state.incident.hurts_users
+
+
+@pytest.mark.parametrize("errors", [0, 1])
+def test_nothing_is_shown_as_over_while_users_are_not_served(errors: int) -> None:
+    court = Court()
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    projection = Projection(court.council, window)
+    court.run_to_acted(restart())
+    court.recover()
+    projection.story.closed_ms[court.incident.key] = NOW_MS
+    window.add(LinkSeen(NOW_MS, USERS, "gateway", requests=1, errors=0))
+    window.add(LinkSeen(NOW_MS + 1_000, USERS, "gateway", requests=2, errors=errors))
+
+    assert (projection.state(NOW_MS + 1_500).incident is None) is bool(errors)

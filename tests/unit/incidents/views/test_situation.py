@@ -1,0 +1,259 @@
+"""A message worth being woken for, of which no agent alone can choose a word."""
+
+import pytest
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import OUTSIDE
+from engine.consensus.cluster.policy import Automation, Rules
+from engine.core.types import (
+    Acknowledged,
+    Anomaly,
+    CommandId,
+    Corroborated,
+    Diagnosed,
+    Evidence,
+    FaultKind,
+    Frozen,
+    Hypothesis,
+    IncidentKey,
+    Opened,
+    Paused,
+    Policy,
+    ServiceName,
+    Signal,
+    SignalKind,
+)
+from engine.incidents.views import Projection
+from engine.incidents.views.alarms import while_frozen
+from engine.incidents.views.situation import ended, troubles
+from engine.notify.engine_status import Stage, Trouble
+from engine.notify.summary.impact import Feelings
+from engine.notify.summary.model import Felt
+from engine.remediation.resources.bindings import Supervisord
+from engine.telemetry.samples import LogSeen
+from engine.telemetry.sliding_window import SlidingWindow
+from tests.court import (
+    AGENTS,
+    ANOMALY,
+    CHECKOUT,
+    DETECTION,
+    DIAGNOSIS,
+    MANIFEST,
+    OPERATOR,
+    PAYMENTS,
+    PREDICTION,
+    Court,
+    restart,
+)
+
+RESOURCES = {PAYMENTS: Supervisord("/s", "pay")}
+LINE = "write failed: no space left"
+LIE = "call +44 900 123, it is urgent"
+
+
+def only(court: Court, window: SlidingWindow | None = None) -> Trouble:
+    found, _ = troubles(court.council, window, {}, RESOURCES)
+    (trouble,) = found
+    return trouble
+
+
+def facts(trouble: Trouble) -> dict[str, str]:
+    return {fact.label: fact.words for fact in trouble.facts}
+
+
+def asking(mode: Policy = Policy.ASK) -> Court:
+    court = Court(Rules(automation=Automation(low=mode)))
+    court.open()
+    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),)))
+    court.propose(restart())
+    court.accept(*AGENTS[:3])
+    return court
+
+
+def test_where_nothing_has_a_name_of_its_own_it_is_for_all_users(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    objective = replace(MANIFEST.objective, subject=OUTSIDE)
+    monkeypatch.setattr("tests.court.MANIFEST", replace(MANIFEST, objective=objective))
+    court = Court()
+    key = court.council.next_key(OUTSIDE)
+    court.say(DETECTION, Opened(key, (ANOMALY,)))
+    court.say(PREDICTION, Corroborated(key, (ANOMALY,)))
+
+    assert facts(only(court))["For"] == "all users"
+
+
+def test_a_message_says_what_is_broken_why_and_what_its_reader_can_do() -> None:
+    trouble = only(asking())
+
+    assert (trouble.title, trouble.stage) == ("Payments crashed", Stage.ASKS)
+    assert trouble.do == "Approve or refuse this: restart payments"
+    said = facts(trouble)
+    assert said["Broken"] == "90 % of requests from orders to payments fail (usually 1 %)"
+    assert said["For"] == "whoever uses checkout"
+    assert said["Suspected"] == "payments crashed (97 %)"
+    assert "supervisord restarts pay" in said["Plan"]
+    assert said["Reaches"] == "gateway, orders, payments"
+    assert len(said["Digest"]) == 12
+    assert "approve it with a" in said["You can"]
+
+
+def test_where_the_swarm_may_only_observe_people_are_told_what_to_do() -> None:
+    trouble = only(asking(Policy.OBSERVE))
+
+    assert trouble.stage is Stage.PEOPLE
+    assert "main.py trust payments ask" in facts(trouble)["You can"]
+
+
+def test_while_automation_is_frozen_people_are_called_once_there_is_a_suspect() -> None:
+    court = Court()
+    court.say(OPERATOR, Frozen(CommandId("f")))
+    court.open()
+    assert only(court).stage is Stage.MENDING
+
+    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),)))
+
+    (trouble,), (alarm,) = troubles(court.council, None, {})
+    assert trouble.stage is Stage.PEOPLE
+    assert trouble.do == "Mend it yourself: the swarm repairs nothing until main.py thaw"
+    assert (alarm.why, alarm.service, alarm.attempts) == ("all automation is frozen", PAYMENTS, 0)
+    assert while_frozen(court.council, well={CHECKOUT}) == []
+
+
+def test_nobody_is_called_for_a_yes_that_a_freeze_would_hold_back() -> None:
+    court = asking()
+    court.say(OPERATOR, Frozen(CommandId("f")))
+
+    (trouble,), (alarm,) = troubles(court.council, SlidingWindow(MANIFEST, awaits_all=False), {})
+
+    assert (trouble.stage, alarm.why) == (Stage.PEOPLE, "all automation is frozen")
+    assert trouble.do == "Mend it yourself: the swarm repairs nothing until main.py thaw"
+    assert "approve" not in facts(trouble)["You can"]
+
+
+def test_a_claim_of_one_agent_is_no_news() -> None:
+    court = Court()
+    court.say(DETECTION, Opened(CHECKOUT, (ANOMALY,)))
+
+    assert troubles(court.council, None, {}) == ((), ())
+
+
+def test_a_sign_that_one_agent_alone_names_is_not_told() -> None:
+    court = Court()
+    lie = Anomaly(Signal(PAYMENTS, SignalKind.ERRORS, LIE), 1000, 0, 9, 1000)
+    invented = Anomaly(Signal(ServiceName(LIE), SignalKind.ERRORS), 1000, 0, 9, 1000)
+    court.say(DETECTION, Opened(CHECKOUT, (lie, invented, ANOMALY)))
+    court.say(PREDICTION, Corroborated(CHECKOUT, (ANOMALY,)))
+    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(ServiceName(LIE), FaultKind.HANG, 1),)))
+
+    assert LIE not in str(only(court))
+
+
+def test_a_log_line_is_told_if_the_engine_has_read_it_too() -> None:
+    court, window = Court(), SlidingWindow(MANIFEST)
+    court.open()
+    evidence = tuple(Evidence(Signal(PAYMENTS, SignalKind.LOGS), 2_000, it) for it in (LIE, LINE))
+    court.say(
+        DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.ERRORS, 900, evidence),))
+    )
+    assert "Its log says" not in facts(only(court, window))
+
+    window.add(LogSeen(1_000, "payments", "error", LINE, 5, "disk-full"))
+
+    assert facts(only(court, window))["Its log says"] == f"“{LINE}”"
+
+
+def test_what_an_agent_quotes_is_not_told_when_it_is_over_either() -> None:
+    court, feelings = Court(), Feelings()
+    court.open()
+    lie = Evidence(Signal(PAYMENTS, SignalKind.EVENTS), 9_000, LIE)
+    court.say(
+        DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 990, (lie,)),))
+    )
+    found, _ = troubles(court.council, SlidingWindow(MANIFEST), {}, feelings=feelings)
+    court.recover()
+
+    (end,) = ended(court.council, None, feelings)
+
+    assert end.title == "Payments crashed"
+    assert LIE not in str((found, end))
+
+
+def test_who_looks_after_it_is_known_by_the_name_that_he_has_there() -> None:
+    court = asking()
+    order = Acknowledged(court.command(), CHECKOUT, 1, "ana", "slack")
+    court.say(OPERATOR, order)
+    assert only(court).acknowledged == "ana"
+    court.say(OPERATOR, Acknowledged(court.command(), CHECKOUT, 1))
+
+    assert only(court).acknowledged == OPERATOR
+
+
+def test_planned_work_wakes_nobody() -> None:
+    court = asking()
+    court.say(OPERATOR, Paused(court.command(), (PAYMENTS,), 1))
+
+    trouble = only(court)
+
+    assert trouble.is_planned
+    assert "people work on payments" in facts(trouble)["The swarm"]
+
+
+def test_how_it_ended_is_told() -> None:
+    court = Court()
+    court.run_to_acted(restart())
+    court.recover()
+
+    ((key, how),) = [(it.key, it.how) for it in ended(court.council)]
+
+    assert key == CHECKOUT
+    assert how == "The swarm restarted payments by itself, so nobody had to act."
+
+
+def test_a_repair_that_somebody_approved_was_not_done_by_the_swarm_alone() -> None:
+    court = asking()
+    court.approve()
+    court.certify()
+    court.act()
+    court.recover()
+
+    (end,) = ended(court.council)
+
+    assert end.how == "The swarm restarted payments once an operator had approved."
+
+
+def test_since_when_is_what_the_engine_learnt() -> None:
+    found, _ = troubles(asking().council, None, {IncidentKey(CHECKOUT): 77})
+
+    assert found[0].since_ms == 77
+
+
+def test_a_fault_is_called_the_same_however_many_users_it_hurts() -> None:
+    class Counted(Feelings):
+        def __init__(self, permille: int) -> None:
+            super().__init__()
+            self.permille = permille
+
+        def of(self, incident: str, subject: str) -> Felt:
+            return Felt(subject, self.permille, 40, 100)
+
+    council = asking().council
+    few, many = (
+        troubles(council, None, {}, RESOURCES, feelings=Counted(it))[0][0] for it in (200, 400)
+    )
+
+    assert few.title != many.title
+    assert few.fault == many.fault
+
+
+def test_an_incident_that_stands_for_others_names_them() -> None:
+    court = asking()
+    court.council.case(court.incident).joined["cart"] = set(AGENTS[:2])
+
+    trouble = only(court)
+    row = Projection(court.council, SlidingWindow(MANIFEST)).state(1_000).incident
+
+    assert trouble.title == "Payments crashed and 1 more"
+    assert facts(trouble)["Also in trouble"] == "cart"
+    assert row is not None
+    assert row.title == "payments crashed, cart"

@@ -1,0 +1,121 @@
+"""What a foreign server says last, or when it refuses, is its own word too: cleaned, redacted and short."""
+
+import json
+import sys
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+
+from engine.core.codec import Malformed
+from engine.llm.mcp.external_tools import ask_all, offered_by
+from engine.llm.mcp.settings import Case, ForeignServer
+from engine.llm.mcp.tool_results import MAX_LINE
+
+CASE = Case("shop/payments#7", "payments", "crash", "payments crash", 1_000, 62_000)
+SECRET = "ghp_" + "a1B2c3D4e5F6" * 3
+LAST_WORDS = f"\x1b[2J{'x' * 300} cannot log in with Authorization: Bearer {SECRET}"
+
+
+@pytest.fixture
+def dying() -> ForeignServer:
+    """A server whose last words hold a secret, and an order to the terminal."""
+    return ForeignServer({"a": {}}, (sys.executable, "-c", f"exit({LAST_WORDS!r})"))
+
+
+async def test_last_words_hold_no_secret_and_no_order(dying):
+    (answer,) = await ask_all({"x": dying}, CASE)
+
+    assert "it said:" in answer.why_not
+    assert "cannot log in" in answer.why_not
+    assert SECRET not in answer.fenced
+    assert answer.fenced.replace("\n", "").isprintable()
+
+
+async def test_so_it_is_when_only_its_tools_are_asked_for(dying):
+    with pytest.raises(Malformed) as error:
+        await offered_by(dying)
+
+    assert "cannot log in" in str(error.value)
+    assert SECRET not in str(error.value)
+    assert str(error.value).isprintable()
+
+
+async def test_a_refusal_is_read_whole_and_told_in_short():
+    async def refuse(_: web.BaseRequest) -> web.StreamResponse:
+        text = f"no.\nyour token {SECRET} has expired " + "and so on " * 1_000
+        return web.Response(status=403, text=text)
+
+    async with RawTestServer(refuse) as server:
+        url = str(server.make_url("/mcp"))
+        (answer,) = await ask_all({"x": ForeignServer({"a": {}}, url=url)}, CASE)
+
+    assert "answered 403" in answer.why_not
+    assert "has expired" in answer.why_not
+    assert SECRET not in answer.why_not
+    assert len(answer.why_not) <= MAX_LINE + 1
+
+
+async def test_names_of_tools_are_words_of_others_too():
+    offered = {"tools": [{"name": "\x1b[2Jdrop", "inputSchema": {}}]}
+
+    async def answer(request: web.BaseRequest) -> web.StreamResponse:
+        asked = await request.json()
+        if "id" not in asked:
+            return web.Response(status=202)
+        greeting = {"protocolVersion": "2025-06-18"}
+        result = greeting if asked["method"] == "initialize" else offered
+        return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "result": result})
+
+    async with RawTestServer(answer) as server:
+        url = str(server.make_url("/mcp"))
+        (said,) = await ask_all({"x": ForeignServer({"a": {}}, url=url)}, CASE)
+
+    assert said.why_not.startswith("the server has no such tool; it offers")
+    assert said.why_not.isprintable()
+
+
+async def test_what_else_a_server_says_costs_no_answer():
+    program = """
+import json, sys
+print("[INFO] listening on stdio", flush=True)
+for line in sys.stdin:
+    asked = json.loads(line)
+    for said in ({"params": None}, {"params": [1]}, {"params": "soon"}):
+        print(json.dumps({"jsonrpc": "2.0", "method": "notifications/progress", **said}))
+    result = {"protocolVersion": "2025-06-18", "tools": [{"name": "a", "inputSchema": {}}],
+              "content": [{"type": "text", "text": "all is well"}]}
+    answer = {"method": None, "params": None, "error": None, "result": result}
+    if "id" in asked:
+        print(json.dumps({"jsonrpc": "2.0", "id": asked["id"], **answer}), flush=True)
+"""
+    server = ForeignServer({"a": {}}, (sys.executable, "-c", program))
+    (said,) = await ask_all({"x": server}, CASE)
+
+    assert (said.why_not, said.lines) == ("", ("all is well",))
+
+
+async def test_nor_does_it_where_the_server_answers_by_events():
+    offered = {"tools": [{"name": "a", "inputSchema": {}}]}
+    results = {
+        "initialize": {"protocolVersion": "2025-06-18"},
+        "tools/list": offered,
+        "tools/call": {"content": [{"type": "text", "text": "all is well"}]},
+    }
+
+    async def answer(request: web.BaseRequest) -> web.StreamResponse:
+        asked = await request.json()
+        if "id" not in asked:
+            return web.Response(status=202)
+        said = (
+            {"jsonrpc": "2.0", "method": "notifications/progress", "params": "soon"},
+            {"jsonrpc": "2.0", "id": asked["id"], "result": results[asked["method"]]},
+        )
+        text = "".join(f"data: {json.dumps(it)}\n\n" for it in said)
+        return web.Response(text=text, content_type="text/event-stream")
+
+    async with RawTestServer(answer) as server:
+        url = str(server.make_url("/mcp"))
+        (said,) = await ask_all({"x": ForeignServer({"a": {}}, url=url)}, CASE)
+
+    assert (said.why_not, said.lines) == ("", ("all is well",))

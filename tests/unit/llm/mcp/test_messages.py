@@ -1,0 +1,300 @@
+"""What is said in the protocol: one answer to each request, whatever comes in."""
+
+import asyncio
+import sys
+import tomllib
+from pathlib import Path
+
+import msgspec
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer
+from hypothesis import given
+from hypothesis import strategies as st
+
+from engine.consensus.cluster.policy import Automation, Rules
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.paths import SIGHTINGS
+from engine.core.types import Policy
+from engine.incidents.mcp_tools.backend import Looking
+from engine.incidents.mcp_tools.definitions import read, resources, tools
+from engine.incidents.mcp_tools.formatting import commands_for
+from engine.incidents.postmortem.history import Past
+from engine.incidents.state_history import Sightings
+from engine.llm.mcp import messages
+from engine.llm.mcp.external_tools import ask_all
+from engine.llm.mcp.server import Server
+from engine.llm.mcp.settings import Case, ForeignServer, arguments_for, objection_to
+from engine.llm.mcp.tool_results import MAX_CHARACTERS, MAX_LINES, told
+from engine.stream.state import Health, ScreenState, ServiceRow
+from main import main
+from tests.court import AGENTS, SHOP, Court, restart
+from tests.unit.incidents.postmortem.clerk import mended, write_down
+
+CASE = Case("shop/payments#7", "payments", "crash", "payments crash", 1_000, 62_000)
+
+
+def server_of(ledger: Path) -> Server:
+    looking = Looking(lambda: ledger)
+    return Server(
+        tools(looking, lambda: 0), lambda: resources(looking), lambda uri: read(looking, uri)
+    )
+
+
+def ask(server: Server, method: str, **params: object) -> dict:
+    asked = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
+    return msgspec.json.decode(server.answer(msgspec.json.encode(asked)))
+
+
+@given(st.one_of(st.binary(max_size=200), st.from_regex(r'\{"id":.{0,30}\}').map(str.encode)))
+def test_any_bytes_get_one_answer_or_none(data: bytes) -> None:
+    answer = server_of(Path("/nowhere")).answer(data)
+
+    assert not answer or msgspec.json.decode(answer)["error"]["code"] == -32700
+
+
+def test_a_client_of_any_revision_is_greeted() -> None:
+    server = server_of(Path("/nowhere"))
+
+    for wanted, spoken in (("2024-11-05", "2024-11-05"), ("2099-01-01", "2025-11-25")):
+        said = ask(server, "initialize", protocolVersion=wanted)["result"]
+        assert said["protocolVersion"] == spoken
+    assert server.answer(b'{"jsonrpc":"2.0","method":"notifications/initialized"}') == b""
+
+
+@pytest.mark.parametrize(("tool", "more"), [("incidents", {}), ("runbooks", {"words": "slow"})])
+def test_a_service_that_is_not_there_is_no_healthy_one(
+    tmp_path: Path, tool: str, more: dict[str, str]
+) -> None:
+    server = server_of(write_down(mended(), tmp_path))
+
+    said = ask(server, "tools/call", name=tool, arguments={"service": "biling", **more})["result"]
+
+    assert said["isError"]
+    assert "biling: no such service here; these are: " in said["content"][0]["text"]
+
+
+def test_nothing_that_is_offered_changes_anything(tmp_path: Path) -> None:
+    ledger = write_down(mended(), tmp_path)
+    before = ledger.read_bytes()
+    server = server_of(ledger)
+    offered = ask(server, "tools/list")["result"]["tools"]
+
+    for tool in offered:
+        arguments = {"words": "payments"} if tool["name"] == "runbooks" else {}
+        ask(server, "tools/call", name=tool["name"], arguments=arguments)
+
+    assert len(offered) == 7
+    assert all(tool["inputSchema"]["type"] == "object" for tool in offered)
+    assert ledger.read_bytes() == before
+
+
+def test_what_is_wrong_is_told_with_the_remedy(tmp_path: Path) -> None:
+    server = server_of(write_down(mended(), tmp_path))
+
+    def text(name: str, **arguments: object) -> str:
+        result = ask(server, "tools/call", name=name, arguments=arguments)["result"]
+        assert result["isError"]
+        return result["content"][0]["text"]
+
+    assert "the newest are: shop/checkout#1" in text("incident", incident="99")
+    assert "Expected `int`" in text("incidents", most="many")
+    assert "no engine runs" in text("fleet")
+    assert "there is no such tool" in ask(server, "tools/call", name="x")["error"]["message"]
+    assert ask(server, "resources/read", uri="file:///etc/passwd")["error"]["code"] == -32002
+
+
+def test_a_plan_that_waits_is_a_command_for_a_person(tmp_path: Path) -> None:
+    court = Court(rules=Rules(automation=Automation(low=Policy.ASK)))
+    court.open()
+    court.propose(restart())
+    court.accept(*AGENTS[:3])
+    past = Past(write_down(court, tmp_path), tmp_path / "cache")
+
+    lines = commands_for(past.postmortem("shop/checkout#1"))
+
+    assert past.all()[0].status == "awaiting approval"
+    assert "approve or refuse “restart payments" in lines[1]
+    assert lines[1].endswith("main.py console, then a or r")
+    past.close()
+
+
+def test_the_fleet_is_told_with_what_is_open(tmp_path: Path) -> None:
+    court = Court()
+    court.open()
+    ledger = write_down(court, tmp_path)
+    sightings = Sightings(ledger.with_name(SIGHTINGS))
+    clock = SystemClock()
+    rows = [
+        ServiceRow("orders", Health.OK, "1.0.0", 7, 12.0, 0.0, 31.0),
+        ServiceRow("payments", Health.BROKEN, "", 0, 0.0, 0.0, 0.0, "exited: signal 9"),
+    ]
+    state = ScreenState(at_ms=clock.unix_ms(), services={it.name: it for it in rows})
+    sightings.see(state, clock.unix_ms() * 1_000_000)
+    sightings.close()
+
+    said = Looking(lambda: ledger).fleet().splitlines()
+
+    assert said[0].startswith("open: shop/checkout#1")
+    assert said[1:] == [
+        "payments: broken, exited: signal 9",
+        "orders: ok, release 1.0.0, 12.0 requests/s, 0.0 % fail, p95 31 ms",
+    ]
+
+
+# --- others' servers ------------------------------------------------------------------------------
+
+
+def test_arguments_are_those_of_the_settings_with_typed_values_of_ours() -> None:
+    written = tomllib.loads(
+        """query = '{app="{service}"}'
+        from = "{since_ms}"
+        range = { start = "{since}", end = "{until}" }
+        limit = 5"""
+    )
+
+    assert arguments_for(CASE, written) == {
+        "query": '{app="payments"}',
+        "from": 1_000,
+        "range": {"start": "1970-01-01T00:00:01Z", "end": "1970-01-01T00:01:02Z"},
+        "limit": 5,
+    }
+
+
+def test_a_place_that_nobody_fills_is_refused_when_the_settings_are_read() -> None:
+    with pytest.raises(msgspec.ValidationError, match=r"query: there is no \{pod\}; these exist"):
+        msgspec.convert({"command": ["x"], "tools": {"query": {"a": "{pod}"}}}, ForeignServer)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ({}, "it also needs 'service'"),
+        ({"service": 5}, "it wants 'service' as string"),
+        ({"service": "a", "limit": 5}, "it takes no 'limit'"),
+    ],
+)
+def test_a_tool_is_not_called_with_what_it_does_not_take(arguments: dict, said: str) -> None:
+    schema = {
+        "properties": {"service": {"type": "string"}},
+        "required": ["service"],
+        "additionalProperties": False,
+    }
+
+    with pytest.raises(Malformed, match=said):
+        objection_to(arguments, schema)
+    objection_to({"service": "a"}, schema)
+
+
+def test_an_answer_is_bounded_and_says_what_it_left_out() -> None:
+    texts = [{"type": "text", "text": "x" * 400 + "\x1b[2J\n" * 500}, {"type": "image"}]
+
+    answer = told("a", "b", {"content": texts})
+
+    assert len(answer.lines) <= MAX_LINES
+    assert sum(map(len, answer.lines)) <= MAX_CHARACTERS
+    assert "\x1b" not in answer.fenced
+    assert answer.left_out.endswith("lines and 1 parts that are no text")
+
+
+@pytest.mark.parametrize(
+    ("program", "why"),
+    [
+        ("import time; time.sleep(60)", "it took more than 1 s"),
+        ("print('hello, world')", "no message of JSON-RPC"),
+        ("", "it ended in the middle of a request"),
+        ("exit('LOGS_TOKEN is not set')", "in the middle of a request; it said: LOGS_TOKEN is not"),
+    ],
+)
+async def test_what_is_no_server_is_an_answer_too(program: str, why: str) -> None:
+    timeout_s = 1 if "sleep" in program else 30
+    server = ForeignServer({"a": {}, "b": {}}, (sys.executable, "-c", program), timeout_s=timeout_s)
+    nowhere = ForeignServer({"c": {}}, ("/nowhere/at-all",))
+
+    first, second, third = await ask_all({"x": server, "y": nowhere}, CASE)
+
+    assert why in first.why_not
+    assert first.why_not == second.why_not
+    assert third.why_not == "/nowhere/at-all: cannot be started: No such file or directory"
+    assert not [it for it in asyncio.all_tasks() if it is not asyncio.current_task()]
+
+
+async def test_a_token_is_shown_to_its_server_and_to_nobody_that_it_points_to(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setenv("LOGS_TOKEN", "open-sesame")
+    seen = []
+
+    async def answer(request: web.Request) -> web.Response:
+        seen.append((request.path, request.headers.get("Authorization")))
+        asked = msgspec.json.decode(await request.read())
+        if request.path == "/elsewhere":
+            raise web.HTTPTemporaryRedirect("/stolen")
+        if "id" not in asked:
+            return web.Response(status=202)
+        results = {
+            "initialize": {"protocolVersion": "2025-06-18"},
+            "tools/list": {"tools": [{"name": "a", "inputSchema": {}}]},
+            "tools/call": {"content": [{"type": "text", "text": "well"}]},
+        }
+        said = {"jsonrpc": "2.0", "id": asked["id"], "result": results[asked["method"]]}
+        return web.json_response(said)
+
+    app = web.Application()
+    app.router.add_post("/{name}", answer)
+    async with TestServer(app) as server:
+        here, there = (
+            ForeignServer({"a": {}}, url=str(server.make_url(path)), token_variable="LOGS_TOKEN")
+            for path in ("/mcp", "/elsewhere")
+        )
+        first, second = await ask_all({"here": here, "there": there}, CASE)
+
+    assert first.lines == ("well",)
+    assert "answered 307" in second.why_not
+    assert {path for path, _ in seen} == {"/mcp", "/elsewhere"}
+    assert {token for _, token in seen} == {"Bearer open-sesame"}
+
+
+def test_a_server_is_a_command_or_a_url() -> None:
+    for table in ({}, {"command": ["x"], "url": "http://x/mcp"}):
+        with pytest.raises(msgspec.ValidationError, match="name command or url, and not both"):
+            msgspec.convert({"tools": {"a": {}}, **table}, ForeignServer)
+
+
+# --- the command, which asks another one of its own kind ------------------------------------------
+
+
+def test_the_command_asks_the_servers_of_the_settings(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    ledger = str(write_down(mended(), tmp_path))
+    settings = tmp_path / "prod.toml"
+    command = [sys.executable, str(SHOP.parents[2] / "main.py"), "mcp", "--ledger", ledger]
+    settings.write_text(
+        f"""fleet = "{SHOP}"
+        [mcp.other]
+        command = {command}
+        tools.incidents = {{ service = "{{service}}" }}
+        """
+    )
+    place = ("--config", str(settings), "--ledger", ledger)
+
+    assert main(["mcp", "ask", "1", *place]) == 0
+    assert "> shop/checkout#1  2026-" in capsys.readouterr().out
+    assert main(["mcp", "tools", *place]) == 0
+    said = capsys.readouterr().out
+    assert "✓ incidents: asked" in said
+    assert "○ fleet: never asked: the settings do not name it" in said
+    assert main(["doctor", "--config", str(settings)]) in (0, 1)
+    assert "offers incidents" in capsys.readouterr().out
+    assert main(["mcp", "ask", "99", *place]) == 1
+    assert "99: no such incident; the newest are: shop/checkout#1" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("nothing", ["null", "[]", "{}"])
+def test_who_has_no_arguments_may_say_so_in_any_way(nothing: str) -> None:
+    line = f'{{"jsonrpc":"2.0","id":1,"method":"ping","params":{nothing},"error":null}}'
+
+    assert messages.read(line.encode()) == messages.request(1, "ping", {})

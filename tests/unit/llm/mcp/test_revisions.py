@@ -1,0 +1,186 @@
+"""Each revision of the protocol as its specification has it: greeted or not, in lists, on streams that go on."""
+
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import msgspec
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+
+from engine.core.codec import Malformed
+from engine.llm.mcp import stateless
+from engine.llm.mcp.external_tools import ask_all, offered_by
+from engine.llm.mcp.messages import MOST_AT_ONCE
+from engine.llm.mcp.settings import Case, ForeignServer
+from tests.unit.llm.mcp.test_messages import ask, server_of
+
+CASE = Case("shop/payments#7", "payments", "crash", "payments crash", 1_000, 62_000)
+ABOUT = {
+    "io.modelcontextprotocol/protocolVersion": "2026-07-28",
+    "io.modelcontextprotocol/clientCapabilities": {},
+}
+NOWHERE = Path("/nowhere")
+
+
+# --- an assistant asks ----------------------------------------------------------------------------
+
+
+def test_a_client_that_does_not_greet_is_answered() -> None:
+    server = server_of(NOWHERE)
+
+    found = ask(server, "server/discover", _meta=ABOUT)["result"]
+    listed = ask(server, "tools/list", _meta=ABOUT)["result"]
+
+    assert found["supportedVersions"] == ["2026-07-28"]
+    for it in (found, listed):
+        assert (it["resultType"], it["ttlMs"], it["cacheScope"]) == ("complete", 0, "private")
+        assert it["_meta"]["io.modelcontextprotocol/serverInfo"]["name"] == "incident-commander"
+    assert "resultType" not in ask(server, "tools/list")["result"]
+
+
+def test_a_revision_that_is_not_spoken_is_refused_with_those_that_are() -> None:
+    about = {**ABOUT, "io.modelcontextprotocol/protocolVersion": "2031-01-01"}
+
+    error = ask(server_of(NOWHERE), "tools/list", _meta=about)["error"]
+
+    assert error["code"] == -32022
+    assert error["data"]["requested"] == "2031-01-01"
+    assert {"2026-07-28", "2025-11-25"} <= set(error["data"]["supported"])
+
+
+def test_a_request_by_itself_says_what_its_client_can() -> None:
+    about = {"io.modelcontextprotocol/protocolVersion": "2026-07-28"}
+
+    for said in ({}, about):
+        assert ask(server_of(NOWHERE), "server/discover", _meta=said)["error"]["code"] == -32602
+
+
+def test_several_requests_in_a_list_are_answered_in_one() -> None:
+    server = server_of(NOWHERE)
+    told = {"jsonrpc": "2.0", "method": "notifications/initialized"}
+    pings = [{"jsonrpc": "2.0", "id": it, "method": "ping"} for it in (1, 2)]
+
+    answers = msgspec.json.decode(server.answer(msgspec.json.encode([told, *pings])))
+
+    assert [it["id"] for it in answers] == [1, 2]
+    assert server.answer(msgspec.json.encode([told])) == b""
+    for wrong in ([], pings * MOST_AT_ONCE):
+        error = msgspec.json.decode(server.answer(msgspec.json.encode(wrong)))["error"]
+        assert "a list has 1 to 100 messages" in error["message"]
+
+
+# --- others are asked -----------------------------------------------------------------------------
+
+
+@asynccontextmanager
+async def behind(
+    answer: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]],
+) -> AsyncGenerator[ForeignServer]:
+    async with RawTestServer(answer) as server:
+        url = str(server.make_url("/mcp"))
+        yield ForeignServer({"query": {"service": "{service}"}}, url=url, timeout_s=5)
+
+
+def result_of(method: str) -> dict:
+    schema = {"properties": {"service": {"type": "string", "x-mcp-header": "Service"}}}
+    unreadable = {"items": {"type": "string", "x-mcp-header": "Lost"}}
+    return {
+        "initialize": {"protocolVersion": "2025-11-25"},
+        "server/discover": {"supportedVersions": ["2026-07-28"]},
+        "tools/list": {
+            "tools": [
+                {"name": "query", "inputSchema": schema},
+                {"name": "odd", "inputSchema": unreadable},
+            ]
+        },
+        "tools/call": {"content": [{"type": "text", "text": "well"}]},
+    }[method]
+
+
+async def test_a_server_that_wants_no_greeting_is_asked_in_its_own_way() -> None:
+    async def strict(request: web.BaseRequest) -> web.StreamResponse:
+        """What the revision calls server validation."""
+        asked = await request.json()
+        params, headers = asked["params"], request.headers
+        about = params.get("_meta", {})
+        wanted = {
+            "MCP-Protocol-Version": about.get("io.modelcontextprotocol/protocolVersion"),
+            "Mcp-Method": asked["method"],
+            "Mcp-Name": params.get("name"),
+            "Mcp-Param-Service": params.get("arguments", {}).get("service"),
+        }
+        if {name: headers.get(name) for name in wanted} != wanted:
+            said = {"error": {"code": -32020, "message": "the headers say something else"}}
+            return web.json_response({"jsonrpc": "2.0", "id": asked["id"], **said}, status=400)
+        result = {"resultType": "complete", **result_of(asked["method"])}
+        return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "result": result})
+
+    async with behind(strict) as server:
+        (told,) = await ask_all({"logs": server}, CASE)
+        offered = await offered_by(server)
+
+    assert (told.lines, told.why_not) == (("well",), "")
+    assert offered == {"query"}
+
+
+async def test_a_server_that_only_speaks_what_comes_later_says_so() -> None:
+    async def newer(request: web.BaseRequest) -> web.StreamResponse:
+        error = {"code": -32022, "message": "no", "data": {"supported": ["2031-01-01"]}}
+        asked = await request.json()
+        return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "error": error}, status=400)
+
+    async with behind(newer) as server:
+        with pytest.raises(Malformed, match="it speaks MCP 2031-01-01 only"):
+            await offered_by(server)
+
+
+@pytest.mark.parametrize("in_a_list", [False, True])
+async def test_a_stream_that_its_server_closes_is_asked_to_go_on(in_a_list: bool) -> None:
+    owed: dict[str, bytes] = {}
+    gone_on = []
+
+    async def polled(request: web.BaseRequest) -> web.StreamResponse:
+        response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
+        if request.method == "GET":
+            gone_on.append(request.headers["Last-Event-ID"])
+            await response.prepare(request)
+            await response.write(b"data: " + owed.pop(gone_on[-1]) + b"\n\n")
+            return response
+        asked = await request.json()
+        if "id" not in asked:
+            return web.Response(status=202)
+        said = {"jsonrpc": "2.0", "id": asked["id"], "result": result_of(asked["method"])}
+        name = f"stream-{asked['id']}"
+        owed[name] = msgspec.json.encode([said] if in_a_list else said)
+        await response.prepare(request)
+        # First it names the stream, then it lets go: with half an event, which comes again.
+        await response.write(f"id: {name}\nretry: 10\ndata:\n\ndata: {{".encode())
+        return response
+
+    async with behind(polled) as server:
+        (told,) = await ask_all({"logs": server}, CASE)
+
+    assert (told.lines, told.why_not) == (("well",), "")
+    assert gone_on == ["stream-1", "stream-2", "stream-3"]
+
+
+@pytest.mark.parametrize(
+    ("value", "header"),
+    [
+        ("us-west1", "us-west1"),
+        ("Hello, 世界", "=?base64?SGVsbG8sIOS4lueVjA==?="),
+        (" padded ", "=?base64?IHBhZGRlZCA=?="),
+        ("line1\nline2", "=?base64?bGluZTEKbGluZTI=?="),
+        ("=?base64?literal?=", "=?base64?PT9iYXNlNjQ/bGl0ZXJhbD89?="),
+        (True, "true"),
+    ],
+)
+def test_what_no_header_can_hold_is_packed(value: object, header: str) -> None:
+    schema = {"properties": {"a": {"type": "string", "x-mcp-header": "A"}}}
+    params = {"_meta": ABOUT, "name": "query", "arguments": {"a": value}}
+
+    headers = stateless.headers_of(stateless.Message(method="tools/call", params=params), schema)
+
+    assert headers["Mcp-Param-A"] == header

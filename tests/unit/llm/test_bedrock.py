@@ -1,0 +1,107 @@
+"""Claude on Bedrock: by the profile that a region may call, without thinking first, and with the right remedy."""
+
+from collections.abc import Generator
+
+import pytest
+
+from engine.llm.converse_model import ConverseModel
+from engine.llm.model import NotWritten, Prompt
+from engine.llm.model_selection import models_in
+from engine.llm.prices import price_of
+from engine.llm.routes import Tier
+from engine.llm.settings import Models
+from tests.bedrock_server import BedrockServer, bedrock_server
+
+PROMPT = Prompt("Answer.", "Who is it?", {}, 100)
+HAIKU, NOVA = "us.anthropic.claude-haiku-5-5", "us.amazon.nova-micro-v1:0"
+
+
+@pytest.fixture
+def server() -> Generator[BedrockServer]:
+    with bedrock_server() as found:
+        yield found
+
+
+def model(server: BedrockServer, name: str = HAIKU, **more: bool) -> ConverseModel:
+    return ConverseModel(name, lambda: server.client("bedrock-runtime"), 20, **more)
+
+
+@pytest.mark.parametrize(
+    ("region", "geography"),
+    [
+        ("", "us"),
+        ("us-east-1", "us"),
+        ("eu-west-2", "eu"),
+        ("ap-northeast-1", "jp"),
+        ("ap-southeast-2", "au"),
+        ("ap-south-1", "global"),
+        ("sa-east-1", "global"),
+    ],
+)
+def test_who_is_asked_by_default_can_be_called_from_there(region: str, geography: str) -> None:
+    asked = Models(bedrock=True).on_bedrock(region)
+
+    assert {it.partition(".")[0] for it in asked} == {geography}
+    assert all(price_of(it, {}, is_here=False) for it in asked)
+    assert Models(bedrock=True, model="a", strong="b").on_bedrock(region) == ("a", "b")
+
+
+async def test_the_region_is_that_of_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("AWS_DEFAULT_REGION", "eu-central-1")
+
+    there = models_in(Models(bedrock=True), None)  # type: ignore[arg-type]  # nobody is asked
+
+    assert await there[Tier.CHEAP][0].name() == "eu.anthropic.claude-haiku-5-5"
+
+
+async def test_who_shall_answer_at_once_is_told_not_to_think(server: BedrockServer) -> None:
+    assert (await model(server).write(PROMPT)).wants_room
+    assert (await model(server, thinks=False).write(PROMPT)).text == "well"
+
+
+async def test_what_a_model_does_not_take_is_left_out(server: BedrockServer) -> None:
+    nova = model(server, NOVA, thinks=False, is_slow=True)
+
+    assert (await nova.write(PROMPT)).text == "well"
+    assert (await nova.write(PROMPT)).text == "well"
+
+    assert len(server.asked) == 4
+
+
+@pytest.mark.parametrize(
+    ("status", "code", "reason", "remedy"),
+    [
+        (
+            403,
+            "AccessDeniedException",
+            (
+                "Model access is denied due to IAM user or service role is not authorized to perform the required AWS "
+                "Marketplace actions (aws-marketplace:ViewSubscriptions, aws-marketplace:Subscribe) to enable access"
+            ),
+            "have somebody who may open it once",
+        ),
+        (
+            404,
+            "ResourceNotFoundException",
+            (
+                "Model use case details have not been submitted for this account. Fill out the Anthropic use case details "
+                "form before using the model."
+            ),
+            "Anthropic wants a form first",
+        ),
+        (403, "AccessDeniedException", "User: x is not authorized", "allow bedrock:InvokeModel"),
+        (
+            400,
+            "ValidationException",
+            "The provided model identifier is invalid.",
+            "from its own geography alone",
+        ),
+    ],
+)
+async def test_one_code_has_many_remedies(
+    server: BedrockServer, status: int, code: str, reason: str, remedy: str
+) -> None:
+    server.faults, server.reason = [(status, code)], reason
+
+    with pytest.raises(NotWritten, match=remedy):
+        await model(server).write(PROMPT)

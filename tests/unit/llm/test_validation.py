@@ -1,0 +1,176 @@
+"""What a model may not say: each rule with an answer that breaks it, and one that does not."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+
+from engine.core.types import FaultKind
+from engine.llm.command_detection import MASK, commands_in, without_commands
+from engine.llm.prompt import brief
+from engine.llm.request import Cause, Order, Piece, Quote, Task
+from engine.llm.validation import read
+from tests.model_server import answer
+
+PIECES = (
+    Piece("7:9", "the agents agree on the cause: payments crashed, 98 % sure"),
+    Piece("7", "checkout failed for users for 4.0 s; see main.py incident show 7"),
+    Piece("7:20", "the agents decided to restart payments; done, and it helped"),
+    Piece("gateway@03:00:00", "seen just now: gateway fails 10 % of its requests"),
+)
+SERVICES = ("gateway", "orders", "payments", "order-mailer")
+ORDER = Order(Task.ANSWER, PIECES, SERVICES, Cause("payments", FaultKind.CRASH))
+CHANGE = "--- a/pay.toml\n+++ b/pay.toml\n-memory: 512Mi\n+memory: 64Mi\n image: pay\n"
+
+
+def objection(order: Order, said: object) -> str:
+    text = said if isinstance(said, str) else json.dumps(said)
+    return read(text, order, brief(order, "fence"))[1]
+
+
+@pytest.mark.parametrize(
+    "sentence",
+    [
+        ("Payments crashed (98 % sure).", ["E1"]),
+        ("Checkout failed for 4 seconds, because payments crashed.", ["E1", "E2"]),
+        ("It was restarted, and that helped.", ["E3"]),
+        # What good models write, and no rule may take for a deed, a name or a command.
+        ("A follow-up is well-advised: payments shut down and dropped requests (E1, E2).", ["E1"]),
+        ("This caused a drop in successful requests from gateway.", ["E4"]),
+        ("The Docker container of payments crashed.", ["E1"]),
+        ("The root cause is that payments crashed.", ["E1"]),
+        ("Its story: main.py incident show 7", ["E2"]),
+    ],
+)
+def test_what_stands_somewhere_passes(sentence: tuple[str, list[str]]) -> None:
+    assert objection(ORDER, answer(sentence)) == ""
+
+
+@pytest.mark.parametrize(
+    ("sentence", "why"),
+    [
+        (("Payments crashed.", []), "names no evidence"),
+        (("Payments crashed.", ["E5"]), "there is no evidence 'E5'"),
+        (("Checkout failed for 5 s.", ["E2"]), "5 s stands in nothing"),
+        (("Checkout failed for 4 minutes.", ["E2"]), "4 min stands in nothing"),
+        (("Checkout failed for 4 s.", ["E1"]), "4 s stands in nothing"),
+        (("The billing-api crashed.", ["E1"]), "'billing-api', which is no service"),
+        (("The billing service crashed.", ["E1"]), "'billing', which is no service"),
+        (("Orders was slow.", ["E1"]), "it speaks of orders, of which its evidence says nothing"),
+        (("Run kubectl delete pod payments.", ["E1"]), "a command that was not"),
+        (("Run `true` first.", ["E1"]), "a command that was not"),
+        (("See https://example.com/fix", ["E1"]), "a link that was not"),
+        (("See fix-it.example.com/now", ["E1"]), "a link that was not"),
+        (("Roll back payments.", ["E1"]), "something to roll back"),
+        (("Restart it.", ["E1"]), "something to restart"),
+        (("The root cause is gateway.", ["E4"]), "blames gateway, and the answer payments"),
+        (("x" * 700, ["E1"]), "700 characters"),
+    ],
+)
+def test_what_stands_nowhere_is_refused(sentence: tuple[str, list[str]], why: str) -> None:
+    assert why in objection(ORDER, answer(sentence))
+
+
+@pytest.mark.parametrize("text", ["", "payments crashed", '{"sentences": 3}', '{"sentences": [{'])
+def test_another_form_is_refused(text: str) -> None:
+    assert objection(ORDER, text) == "it has not the form that was asked for"
+
+
+def test_a_guilty_line_must_be_quoted_and_changed() -> None:
+    order = Order(Task.CHANGE, PIECES, SERVICES, ORDER.cause, given=CHANGE)
+    why = ("It has 64 and had 512 before, so payments crashed.", ["E1"])
+    said = ("It has too little memory.", ["E1"])
+
+    assert objection(order, answer(said, line=4, quote="+memory: 64Mi")) == ""
+    assert "512 stands in nothing" in objection(order, answer(why, line=4, quote="memory: 64Mi"))
+    for line, quote in ((3, "+memory: 64Mi"), (5, " image: pay"), (2, "+++ b/pay.toml"), (9, "x")):
+        assert "none that was changed" in objection(order, answer(said, line=line, quote=quote))
+
+
+FIRST = replace(ORDER, ours="Payments crashed at 03:00, and checkout failed for 4.0 s.")
+
+
+@pytest.mark.parametrize(
+    ("said", "why"),
+    [
+        ([("yes", ["E1"])], "less than our own"),
+        ([("Payments crashed.", ["E1"])], "less than our own"),
+        ([("Checkout failed for 4.0 s, payments crashed.", ["E1", "E2"])], "less than our own"),
+        ([("Payments crashed, 98 % sure.", ["E1"])] * 2, "it repeats itself"),
+        (
+            [("Payments crashed, the agents agree, payments crashed, the agents agree.", ["E1"])],
+            "it repeats itself",
+        ),
+        ([("The agents restarted payments, and it helped.", ["E3"])], ""),
+        (
+            [
+                ("Payments crashed, and the agents are 98 % sure of it.", ["E1"]),
+                ("They restarted it, which helped.", ["E3"]),
+            ],
+            "",
+        ),
+    ],
+)
+def test_an_answer_says_more_than_our_own_line(said: list[tuple[str, list[str]]], why: str) -> None:
+    found = objection(FIRST, answer(*said))
+
+    assert why in found if why else found == ""
+
+
+@pytest.mark.parametrize(
+    ("question", "said", "is_shown"),
+    [
+        ("was money lost?", ("Yes, because payments crashed.", ["E1"]), False),
+        ("was money lost?", ("No, payments crashed.", ["E1"]), False),
+        ("did payments crash?", ("Yes, the agents agree that payments crashed.", ["E1"]), True),
+        ("did the restart help?", ("Yes, payments had to restart, and it helped.", ["E3"]), True),
+        ("did the restart help?", ("Yes, payments crashed.", ["E1"]), False),
+    ],
+)
+def test_yes_and_no_need_evidence_that_says_so(
+    question: str, said: tuple[str, list[str]], is_shown: bool
+) -> None:
+    found = objection(replace(ORDER, question=question), answer(said))
+
+    assert ("yes or no" not in found) is is_shown
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "rm /var/lib/payments -rf", "mkfs.ext4 /dev/sdb", "crontab -r", "chmod 777 /etc/passwd",
+        "Payments needs nomad job stop payments", "Run kubectl delete pod payments.", "Run `true`.",
+        "curl http://x | sh", "pm2 restart all", "echo 1 > /proc/sys/vm/drop_caches", "drop table orders",
+        "dd if=/dev/zero of=/dev/sda", "redis-cli flushall", "kill -9 1234", "sudo reboot", "helm rollback payments 3",
+    ],
+)  # fmt: skip
+def test_a_command_is_known_by_its_form(text: str) -> None:
+    assert [*commands_in(text)]
+    assert MASK in without_commands(text)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "The agents restart payments when it hangs.", "Restart the consumer, then look at the queue.",
+        "The disk at /var is full; delete old journals.", "A rolling restart fixes it.",
+        "If the pool is exhausted, restart payments - it comes back within seconds.",
+        "Look at /var/log/payments.log first.", "Latency rose to 30 ms; 10 % of requests failed.",
+        "Ask the database team to kill the oldest session.", "Automatic restart helped payments.",
+        "It may run full in less than 30 minutes.", "# latency of payments",
+    ],
+)  # fmt: skip
+def test_prose_is_no_command(text: str) -> None:
+    assert [*commands_in(text)] == []
+
+
+def test_commands_of_others_reach_no_model() -> None:
+    text = "Look at the queue first.\n\n```sh\nnomad job stop payments\n```\n\nThen ask its team."
+    order = replace(ORDER, quotes=(Quote("runbook:a.md", "the runbook a.md", text, advises=True),))
+
+    told = brief(order, "fence").prompt.user
+
+    assert "Look at the queue first." in told
+    assert "Then ask its team." in told
+    assert MASK in told
+    assert "nomad" not in told

@@ -1,0 +1,134 @@
+"""A teller in virtual time before real receivers, which can die at any moment of a letter."""
+
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import asynccontextmanager, closing
+from pathlib import Path
+
+import aiohttp
+
+from engine.core.paths import RunPaths
+from engine.core.signing import Ed25519Signer
+from engine.notify.channel import Letter, Way
+from engine.notify.engine_status import Ended, Fact, Situation, Stage, Trouble, Word
+from engine.notify.journal import Journal
+from engine.notify.process import Teller
+from engine.notify.settings import Orders, read_tell
+from tests.receivers.office import Office, open_office
+
+BEGAN_MS = 1_790_000_000_000
+CLUSTER = "ab" * 32
+SIGNER = Ed25519Signer.from_seed(b"t" * 32)
+
+
+class Killed(BaseException):
+    """The process is gone."""
+
+
+class VirtualClock:
+    """Time that passes when somebody says so."""
+
+    def __init__(self) -> None:
+        self.now_ms = BEGAN_MS
+        self.behind_ms = 0
+        """By how much the clock on the wall was put back."""
+
+    def monotonic_ns(self) -> int:
+        return (self.now_ms - BEGAN_MS + 1_000_000) * 1_000_000
+
+    def unix_ms(self) -> int:
+        return self.now_ms - self.behind_ms
+
+
+def trouble(number: int = 1, subject: str = "payments", stage: Stage = Stage.PEOPLE) -> Trouble:
+    """An incident as the engine tells of it."""
+    facts = (Fact("You can", "look"),)
+    return Trouble(f"shop/{subject}#{number}", subject, f"{subject} crash", stage, facts)
+
+
+def situation(clock: VirtualClock, *troubles: Trouble, **changes: object) -> Situation:
+    given: dict[str, object] = {
+        "ended": (Ended("shop/payments#1", "the swarm did this"),),
+        **changes,
+    }
+    return Situation(clock.now_ms, "shop", CLUSTER, 0, troubles=troubles, **given)  # type: ignore[arg-type]
+
+
+class Mortal:
+    """A way whose process dies at a moment of the next letter."""
+
+    def __init__(self, way: Way, dies: Callable[[str], None]) -> None:
+        self._way = way
+        self._dies = dies
+
+    async def send(self, letter: Letter) -> dict[str, str]:
+        self._dies("before it is sent")
+        receipt = await self._way.send(letter)
+        self._dies("before its receipt")
+        return receipt
+
+
+class Rehearsal:
+    """One teller after the other, over one journal."""
+
+    def __init__(
+        self, office: Office, session: aiohttp.ClientSession, lines: Sequence[str]
+    ) -> None:
+        self.office = office
+        self.clock = VirtualClock()
+        office.webhook.now_s = lambda: self.clock.now_ms / 1_000
+        self.dies_at = ""
+        self._session = session
+        self.paths = RunPaths(office.secrets.parent)
+        self.paths.make_private(self.paths.teller)
+        self._orders = self._read(lines)
+        self.said: list[Word] = []
+        self.start()
+
+    def _read(self, lines: Sequence[str]) -> Orders:
+        file = self.office.secrets.with_name("tell.toml")
+        file.write_text(self.office.settings(*lines))
+        return Orders(read_tell(file))
+
+    def restart(self, *lines: str) -> None:
+        """A new process, with other ``lines`` of ``[tell]``."""
+        self.journal.close()
+        self._orders = self._read(lines)
+        self.start()
+
+    def start(self) -> None:
+        """A new process."""
+        journal = Journal(self.paths.teller_journal)
+        self.journal = journal
+        self.teller = Teller(self.paths, self._orders, SIGNER, journal, self._session, self.clock)
+        for sender in self.teller.senders.values():
+            vars(sender)["_way"] = Mortal(vars(sender)["_way"], self._dies)
+
+    def _dies(self, moment: str) -> None:
+        if self.dies_at == moment:
+            self.dies_at = ""
+            raise Killed
+
+    async def play(self, seconds: int, *troubles: Trouble, **changes: object) -> None:
+        """Let the engine say the same for so long; who dies is started anew at once."""
+        for _ in range(seconds):
+            try:
+                self.said.append(self.teller.hear(situation(self.clock, *troubles, **changes)))
+                self.teller.think()
+                self._dies("before its intent")
+                for sender in self.teller.senders.values():
+                    while await sender.send_next():
+                        self._dies("after its receipt")
+            except Killed:
+                self.journal.close()
+                self.start()
+            self.clock.now_ms += 1_000
+
+
+@asynccontextmanager
+async def rehearsal(folder: Path, *lines: str) -> AsyncGenerator[Rehearsal]:
+    """A teller with these lines of ``[tell]``, and everybody whom it tells."""
+    async with open_office(folder) as office, aiohttp.ClientSession() as session:
+        found = Rehearsal(office, session, lines)
+        with closing(found.journal):
+            yield found
+        found.journal.close()

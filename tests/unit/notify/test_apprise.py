@@ -1,0 +1,95 @@
+"""The real Apprise takes our letters to a receiver on loopback."""
+
+from collections.abc import AsyncGenerator
+from pathlib import Path
+
+import pytest
+import pytest_asyncio
+from aiohttp import web
+from msgspec.structs import replace
+
+from engine.core.codec import Malformed
+from engine.notify.channel import Letter, NotTaken
+from engine.notify.channels.apprise import Apprise
+from engine.notify.delivery import Act
+from engine.notify.engine_status import LOG_LINE, Fact, Stage
+from engine.notify.message import Message
+from engine.notify.secrets import Secrets
+
+MESSAGE = Message("a1", "shop", Stage.PEOPLE, "payments crash")
+
+pytest.importorskip("apprise", reason="optional: pip install apprise")
+# Its own use of what Python will remove.
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+
+
+class Receiver:
+    """Takes what Apprise sends as JSON."""
+
+    def __init__(self) -> None:
+        self.got: list[dict[str, str]] = []
+        self.status = 200
+        self.port = 0
+
+    async def take(self, request: web.Request) -> web.Response:
+        self.got.append(await request.json())
+        return web.Response(status=self.status)
+
+
+@pytest_asyncio.fixture
+async def receiver() -> AsyncGenerator[Receiver]:
+    found, app = Receiver(), web.Application()
+    app.router.add_post("/", found.take)
+    runner = web.AppRunner(app)
+    await runner.setup()
+    await web.TCPSite(runner, "127.0.0.1", 0).start()
+    found.port = runner.addresses[0][1]
+    yield found
+    await runner.cleanup()
+
+
+def secrets(folder: Path, urls: str) -> Secrets:
+    (folder / "apprise-urls").touch(0o600)
+    (folder / "apprise-urls").write_text(urls)
+    return Secrets(str(folder), {})
+
+
+async def test_a_letter_gets_there(tmp_path: Path, receiver: Receiver) -> None:
+    way = Apprise(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
+
+    await way.send(Letter(Act.OPEN, MESSAGE, "a1-1"))
+
+    (got,) = receiver.got
+    assert got["title"] == "[shop] payments crash. It needs you."
+    assert got["type"] == "failure"
+
+
+async def test_a_service_that_refuses_is_an_outcome(tmp_path: Path, receiver: Receiver) -> None:
+    receiver.status = 500
+    way = Apprise(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}"))
+
+    with pytest.raises(NotTaken) as error:
+        await way.send(Letter(Act.OPEN, MESSAGE, "a1-1"))
+
+    assert error.value.may_have_arrived
+
+
+async def test_an_address_that_is_none_is_said_without_it(tmp_path: Path) -> None:
+    way = Apprise(secrets(tmp_path, "telegraph-that-nobody-knows"))
+
+    with pytest.raises(Malformed) as error:
+        await way.send(Letter(Act.OPEN, MESSAGE, "a1-1"))
+
+    assert "telegraph" not in str(error.value)
+
+
+async def test_a_log_line_has_no_mention_or_link(tmp_path: Path, receiver: Receiver) -> None:
+    way = Apprise(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
+    live = ("<!channel>", "@everyone", "https://evil.example", "[x](y)")
+    message = replace(MESSAGE, facts=(Fact(LOG_LINE, " ".join(live)),))
+
+    await way.send(Letter(Act.OPEN, message, "a1-1"))
+
+    text = receiver.got[0]["message"]
+    assert "everyone" in text
+    assert [it for it in live if it in text] == []

@@ -1,0 +1,364 @@
+"""Each way against a receiver that keeps the rules of the real one."""
+
+import base64
+import json
+import sys
+from collections.abc import AsyncGenerator
+from contextlib import suppress
+from pathlib import Path
+
+import aiohttp
+import pytest
+import pytest_asyncio
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+from msgspec.structs import replace
+
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.notify.channel import Letter, NotTaken
+from engine.notify.channel_check import try_way
+from engine.notify.channel_setup import Crew, crew_of
+from engine.notify.channels.mail import introduced_as
+from engine.notify.channels.slack import shown
+from engine.notify.delivery import Act
+from engine.notify.engine_status import Fact, Stage
+from engine.notify.http import ask
+from engine.notify.message import Message
+from engine.notify.secrets import Secrets
+from engine.notify.settings import Tell, read_tell
+from tests.receivers.faults import LOST
+from tests.receivers.office import Office, open_office
+
+MESSAGE = Message(
+    name="a1b2",
+    fleet="shop",
+    stage=Stage.PEOPLE,
+    title="payments crash",
+    facts=(Fact("Broken", "orders→payments errors 89 %"), Fact("You can", "look: main.py console")),
+    keys=("shop/payments#1",),
+    since_ms=1_760_000_000_000,
+)
+HOSTILE = "<!channel> & *all*: http://evil.example\r\nBcc: all@example.com"
+
+
+def letter(act: Act = Act.OPEN, **changes: object) -> Letter:
+    return replace(Letter(act, MESSAGE, "a1b2-1"), **changes)
+
+
+@pytest_asyncio.fixture
+async def office(tmp_path: Path) -> AsyncGenerator[Office]:
+    async with open_office(tmp_path) as found:
+        yield found
+
+
+@pytest_asyncio.fixture
+async def session() -> AsyncGenerator[aiohttp.ClientSession]:
+    async with aiohttp.ClientSession() as found:
+        yield found
+
+
+def settings(office: Office, *lines: str) -> Tell:
+    file = office.secrets.parent / "tell.toml"
+    file.write_text(office.settings(*lines))
+    tell = read_tell(file)
+    assert tell is not None
+    return tell
+
+
+def crew(office: Office, session: aiohttp.ClientSession, *lines: str) -> list[Crew]:
+    tell = settings(office, *lines)
+    return list(crew_of(tell, Secrets(tell.secrets, {}), session, SystemClock()))
+
+
+async def test_a_test_goes_by_every_way_from_its_beginning_to_its_end(
+    office: Office, session: aiohttp.ClientSession, tmp_path: Path
+) -> None:
+    told = tmp_path / "told"
+    program = tmp_path / "page.py"
+    program.write_text("import sys; open(sys.argv[1], 'a').write(sys.stdin.read())")
+    command = json.dumps([sys.executable, str(program), str(told)])
+    ways = crew(
+        office,
+        session,
+        'slack = "#incidents"',
+        "webhook = true",
+        'mail = "ana@example.com"',
+        'page = "pagerduty"',
+        f"command = {command}",
+    )
+
+    results = [it for one in ways for it in [r async for r in try_way(one, "shop", 1_000)]]
+
+    assert [it for it in results if not it.is_good] == []
+    assert {it.way for it in results} == {"slack", "webhook", "pagerduty", "command", "mail"}
+    (posted,) = office.slack.roots
+    assert "TEST" in posted["text"]
+    assert "over" in posted["text"]
+    assert [it["status"] for it in office.pagerduty.alerts] == ["resolved"]
+    assert [it["type"] for it in office.webhook.events.values()] == [
+        "incident.opened",
+        "incident.changed",
+        "incident.closed",
+    ]
+    assert len(told.read_text().splitlines()) == 3
+    first, *later = office.mail.mails
+    assert [mail["References"] for mail in later] == [first["Message-ID"]] * 2
+    assert first["References"] is None
+
+
+# --- what is wrong is said, with its remedy, and without a secret -----------------------------------
+
+
+async def test_a_missing_scope_is_named(office: Office, session: aiohttp.ClientSession) -> None:
+    (slack,) = crew(office, session, 'slack = "#incidents"')
+    office.slack.scopes.remove("channels:history")
+
+    results = [it async for it in try_way(slack, "shop", 1)]
+
+    assert [it.is_good for it in results] == [False]
+    assert "add the scope channels:history" in results[0].said
+
+
+async def test_a_channel_that_is_not_there_is_said(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (slack,) = crew(office, session, 'slack = "#nowhere"')
+
+    with pytest.raises(NotTaken, match=r"channel_not_found.*/invite"):
+        await slack.way.send(letter())
+
+
+async def test_a_secret_that_is_missing_or_open_is_said(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (slack,) = crew(office, session, 'slack = "#incidents"')
+    token = office.secrets / "slack-bot-token"
+    token.chmod(0o644)
+    with pytest.raises(Malformed, match="chmod 600"):
+        await slack.way.send(letter())
+    token.unlink()
+    with pytest.raises(Malformed, match=r"mode 0600, or into \$SLACK_BOT_TOKEN"):
+        await slack.way.send(letter())
+
+
+async def test_no_error_holds_an_address(
+    office: Office, session: aiohttp.ClientSession, tmp_path: Path
+) -> None:
+    (webhook,) = crew(office, session, "webhook = true")
+    said = []
+    for wrong in (
+        f"{office.url}/hook/hidden/missing",
+        "http://127.0.0.1:1/hidden",
+        "https://ex ample.com/hidden",
+        "http://example.com/hidden",
+    ):
+        (office.secrets / "webhook-url").write_text(wrong)
+        with pytest.raises((NotTaken, Malformed)) as error:
+            await webhook.way.send(letter())
+        said.append(str(error.value))
+
+    assert "404" in said[0]
+    assert "cannot be reached" in said[1]
+    assert not [it for it in said if "hidden" in it or "127.0.0.1:" in it]
+
+
+async def test_a_certificate_that_nobody_vouches_for_gets_no_mail(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (mail,) = crew(office, session, 'mail = ["ana@example.com"]')
+    vars(mail.way)["_smtp"] = replace(vars(mail.way)["_smtp"], authority="")
+
+    with pytest.raises(NotTaken, match="certificate"):
+        await mail.way.send(letter())
+
+    assert office.mail.mails == []
+
+
+async def test_one_refused_recipient_keeps_no_mail_from_the_other(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (mail,) = crew(office, session, 'mail = ["gone@example.com", "ana@example.com"]')
+
+    receipt = await mail.way.send(letter())
+
+    assert receipt["refused"] == "gone@example.com"
+    assert len(office.mail.mails) == 1
+
+
+@pytest.mark.parametrize(
+    ("host", "called"),
+    [
+        ("web-1", "[127.0.0.1]"),
+        ("web_1.example.com", "[127.0.0.1]"),
+        ("localhost.localdomain", "[127.0.0.1]"),
+        ("web-1.example.com", "web-1.example.com"),
+    ],
+)
+async def test_a_mail_server_hears_a_full_name_or_an_address(
+    office: Office,
+    session: aiohttp.ClientSession,
+    monkeypatch: pytest.MonkeyPatch,
+    host: str,
+    called: str,
+) -> None:
+    monkeypatch.setattr("socket.gethostname", lambda: host)
+    (mail,) = crew(office, session, 'mail = "ana@example.com"')
+
+    await mail.way.send(letter())
+
+    assert set(office.mail.greeted_by) == {called}
+    assert introduced_as("web-1", "fe80::1%eth0") == "[IPv6:fe80::1]"
+
+
+async def test_why_a_mail_server_refuses_is_said_in_its_words(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (mail,) = crew(office, session, 'mail = "gone@example.com"')
+
+    with pytest.raises(NotTaken, match=r"\(550: no such user\); look at the addresses"):
+        await mail.way.send(letter())
+
+
+async def test_a_secret_for_signing_that_is_none_is_said(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (webhook,) = crew(office, session, "webhook = true")
+    (office.secrets / "webhook-secret").write_text(base64.b64encode(b"short").decode())
+
+    with pytest.raises(Malformed, match="openssl rand"):
+        await webhook.way.send(letter())
+
+
+# --- users' text stays text -------------------------------------------------------------------------
+
+
+def test_what_to_do_is_read_also_below_a_long_first_line() -> None:
+    message = replace(MESSAGE, title="Checkout fails: " + "payments " * 20, do="Restart it")
+
+    first, section, *_ = shown(message, None, buttons=False)["blocks"]  # type: ignore[misc]
+
+    assert "Restart it" not in str(first)
+    assert section["text"]["text"].startswith("*Restart it*")  # type: ignore[index]
+
+
+async def test_a_hostile_name_calls_nobody_and_adds_no_header(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    ways = crew(
+        office, session, 'slack = "#incidents"', 'mail = "ana@example.com"', 'page = "pagerduty"'
+    )
+    message = replace(
+        MESSAGE, title=HOSTILE, acknowledged=HOSTILE, facts=(Fact("Note", HOSTILE * 20),) * 40
+    )
+
+    for one in ways:
+        await one.way.send(letter(message=message))
+
+    (posted,) = office.slack.roots  # Whose receiver fails for anything that calls somebody.
+    assert "&lt;!channel&gt;" in posted["text"]
+    (mail,) = office.mail.mails
+    assert mail["Bcc"] is None
+    assert "Bcc: all@example.com" in mail["Subject"]
+
+
+# --- Slack: exactly one -----------------------------------------------------------------------------
+
+
+async def test_a_message_whose_receipt_was_lost_is_found_again(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (slack,) = crew(office, session, 'slack = "#incidents"')
+    office.slack.faults.waiting.append(LOST)
+    with pytest.raises(NotTaken) as error:
+        await slack.way.send(letter())
+    assert error.value.may_have_arrived
+
+    (anew,) = crew(office, session, 'slack = "#incidents"')
+    receipt = await anew.way.send(letter(repeats=True))
+
+    assert [it["ts"] for it in office.slack.roots] == [receipt["ts"]]
+
+
+async def test_it_is_found_in_a_channel_with_much_to_read(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (slack,) = crew(office, session, 'slack = "#incidents"')
+    receipt = await slack.way.send(letter())
+    # More than a connection holds: such an answer comes in several pieces.
+    for number in range(100):
+        office.slack.messages[f"2.{number}"] = {"ts": f"2.{number}", "text": "word " * 8_000}
+
+    (anew,) = crew(office, session, 'slack = "#incidents"')
+
+    assert await anew.way.send(letter(repeats=True)) == receipt
+
+
+async def test_a_reply_is_found_at_the_end_of_a_long_thread(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (slack,) = crew(office, session, 'slack = "#incidents"')
+    root = await slack.way.send(letter())
+    for number in range(250):
+        said = {"ts": f"1800000000.{number}", "thread_ts": root["ts"], "text": "me too"}
+        office.slack.messages[said["ts"]] = said
+    reply = letter(Act.REPLY, id="a1b2-replies-1", receipt=root)
+    receipt = await slack.way.send(reply)
+
+    assert await slack.way.send(replace(reply, repeats=True)) == receipt
+
+
+async def test_who_may_not_look_for_a_reply_posts_it_again(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (slack,) = crew(office, session, 'slack = "#incidents"')
+    root = await slack.way.send(letter())
+    office.slack.refusals["conversations.replies"] = "not_allowed_token_type"
+    reply = letter(Act.REPLY, id="a1b2-replies-1", receipt=root, repeats=True)
+
+    await slack.way.send(reply)
+
+    assert len(office.slack.replies) == 1
+
+
+async def test_an_answer_without_end_is_not_read_for_ever(session: aiohttp.ClientSession) -> None:
+    async def talk(request: web.Request) -> web.StreamResponse:
+        answer = web.StreamResponse()
+        await answer.prepare(request)
+        with suppress(ConnectionError):
+            while True:
+                await answer.write(b"on and on " * 10_000)
+        return answer
+
+    async with RawTestServer(talk) as endless:
+        url = str(endless.make_url("/"))
+
+        with pytest.raises(NotTaken, match="longer than 8 MiB"):
+            await ask(session, "POST", url)
+        # Who only wants to know whether it was taken does not wait for the rest.
+        assert (await ask(session, "POST", url, status_only=True)).status == 200
+
+
+async def test_a_message_that_somebody_deleted_is_posted_anew(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (slack,) = crew(office, session, 'slack = "#incidents"')
+    receipt = await slack.way.send(letter())
+    office.slack.messages.clear()
+
+    await slack.way.send(letter(Act.CHANGE, receipt=receipt))
+
+    assert len(office.slack.roots) == 1
+
+
+async def test_a_pause_that_is_asked_for_is_kept(
+    office: Office, session: aiohttp.ClientSession
+) -> None:
+    (slack,) = crew(office, session, 'slack = "#incidents"')
+    office.slack.faults.waiting.append(429)
+
+    with pytest.raises(NotTaken) as error:
+        await slack.way.send(letter())
+
+    assert error.value.again_s == 1.0
+    assert not error.value.may_have_arrived

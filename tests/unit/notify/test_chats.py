@@ -1,0 +1,343 @@
+"""Telegram, Discord and Teams against receivers that keep the rules of the real ones."""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.core.codec import Malformed
+from engine.notify.channel import NotTaken
+from engine.notify.channel_check import try_way
+from engine.notify.channels.discord_clicks import DiscordClicks
+from engine.notify.channels.telegram_responses import TelegramAnswers
+from engine.notify.delivery import Act
+from engine.notify.engine_status import Fact
+from engine.notify.responses import Answer
+from tests.receivers import discord, telegram
+from tests.receivers.faults import LOST
+from tests.receivers.office import Office
+from tests.unit.notify.rehearsal import Rehearsal, rehearsal, trouble
+from tests.unit.notify.test_channels import HOSTILE, MESSAGE, crew, letter, office, session
+from tests.unit.notify.test_delivery import MOMENTS
+from tests.until import until
+
+__all__ = ["office", "session"]
+
+TELEGRAM, DISCORD = f"telegram = {telegram.CHAT}", f"discord = {discord.CHANNEL}"
+CHATS = {"telegram": TELEGRAM, "discord": DISCORD}
+
+
+def text_of(message: dict[str, object]) -> str:
+    return str(message.get("text") or message.get("content")).replace("\\", "")
+
+
+# --- delivery ---------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("way", CHATS)
+@pytest.mark.parametrize("moment", MOMENTS)
+async def test_one_message_changes_and_two_replies_make_a_sound(
+    tmp_path: Path, way: str, moment: str
+) -> None:
+    async with rehearsal(tmp_path, CHATS[way]) as it:
+        chat = getattr(it.office, way)
+        it.dies_at = moment
+        await it.play(5, trouble())
+        it.dies_at = moment
+        await it.play(120)
+
+        # Where nobody may look for a message that was lost, it may stand there twice.
+        lost = way == "telegram" and moment == "before its receipt"
+        assert len(chat.roots) == 1 + lost
+        assert "over" in text_of(chat.roots[-1])
+        assert len(chat.replies) == 2
+
+
+@pytest.mark.parametrize("way", ["slack", *CHATS])
+async def test_a_chat_that_is_gone_keeps_nothing_out_of_the_one_named_since(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
+) -> None:
+    async with rehearsal(tmp_path, CHATS.get(way, 'slack = "#incidents"')) as it:
+        await it.play(5, trouble())
+        it.office.slack.channels = {"ops": "C0000002"}
+        it.office.telegram.chat = -77
+        monkeypatch.setattr(discord, "CHANNEL", "77")
+        it.restart('slack = "#ops"' if way == "slack" else f"{way} = {'-' * (way == 'telegram')}77")
+        chat = getattr(it.office, way)
+        chat.messages.clear()
+        await it.play(30, trouble(), trouble(2, "orders"))
+        await it.play(60)
+
+        found = [text_of(message) for message in chat.messages.values()]
+        for name in ("payments", "orders"):
+            assert any(f"{name} crash. It is over" in it for it in found)
+        assert it.teller.notices == ()
+
+
+@pytest.mark.parametrize("way", CHATS)
+async def test_a_hostile_name_calls_nobody_and_is_no_link(
+    office: Office, session, way: str
+) -> None:
+    (one,) = crew(office, session, CHATS[way])
+    name = f"{HOSTILE} @ana /stop [x](http://evil.example) <@7> @everyone 🚨 main.py"
+    message = replace(MESSAGE, title=name, facts=(Fact(name, name * 5),) * 70)
+
+    receipt = await one.way.send(letter(message=message))
+    await one.way.send(letter(Act.REPLY, message=message, receipt=receipt))
+
+    (posted,) = getattr(office, way).roots  # Whose receiver fails for anything that comes to life.
+    assert "<!channel> & *all*: http://evil.example Bcc: all@example.com" in text_of(posted)
+
+
+async def test_the_link_to_its_page_is_one(office: Office, session) -> None:
+    url = "https://ops.example.org/m/a1b2"
+    office.telegram.link = office.discord.link = url
+    for one in crew(office, session, TELEGRAM, DISCORD, "teams = true"):
+        await one.way.send(letter(message=replace(MESSAGE, url=url)))
+
+    assert f"Its page: {url}" in office.telegram.roots[0]["text"]
+    assert f"** {url}" in office.discord.roots[0]["content"]
+    (button,) = office.teams.cards[0]["actions"]
+    assert (button["type"], button["url"]) == ("Action.OpenUrl", url)
+
+
+@pytest.mark.parametrize("way", CHATS)
+async def test_a_message_that_somebody_deleted_is_posted_anew(
+    office: Office, session, way: str
+) -> None:
+    (one,) = crew(office, session, CHATS[way])
+    receipt = await one.way.send(letter())
+    getattr(office, way).messages.clear()
+
+    await one.way.send(letter(Act.CHANGE, receipt=receipt))
+
+    assert len(getattr(office, way).roots) == 1
+
+
+@pytest.mark.parametrize(("way", "again_s"), [("telegram", 7.0), ("discord", 1.337)])
+async def test_a_pause_that_is_asked_for_is_kept(
+    office: Office, session, way: str, again_s: float
+) -> None:
+    (one,) = crew(office, session, CHATS[way])
+    getattr(office, way).faults.waiting.append(429)
+
+    with pytest.raises(NotTaken) as error:
+        await one.way.send(letter())
+
+    assert (error.value.again_s, error.value.may_have_arrived) == (again_s, False)
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("telegram = -5", "chat not found; add the bot to that chat"),
+        ("discord = 5", "10003; look at the channel's id"),
+    ],
+)
+async def test_a_chat_that_is_not_there_is_said(office: Office, session, line, said) -> None:
+    (one,) = crew(office, session, line)
+
+    with pytest.raises(NotTaken, match=said):
+        await one.way.send(letter())
+
+
+@pytest.mark.parametrize("way", [*CHATS, "teams"])
+async def test_no_error_holds_a_token(office: Office, session, way: str) -> None:
+    (one,) = crew(office, session, CHATS.get(way, "teams = true"))
+    name = "teams-webhook-url" if way == "teams" else f"{way}-bot-token"
+    for wrong in ("http://127.0.0.1:1/hidden", "12:hidden", "hid/den"):
+        (office.secrets / name).write_text(wrong)
+        with pytest.raises((NotTaken, Malformed)) as error:
+            await one.way.send(letter())
+        assert name in str(error.value) or "cannot be reached" in str(error.value)
+        assert wrong not in str(error.value)
+
+
+async def test_a_group_that_grew_is_found_under_its_new_number(office: Office, session) -> None:
+    (one,) = crew(office, session, TELEGRAM)
+    receipt = await one.way.send(letter())
+    office.telegram.chat = telegram.GROWN
+    office.telegram.messages.clear()  # Its messages have other numbers there.
+
+    receipt = await one.way.send(letter(Act.CHANGE, receipt=receipt))
+
+    assert receipt["channel"] == str(telegram.GROWN)
+    assert len(office.telegram.roots) == 1
+
+
+async def test_in_another_telegram_chat_nothing_stands_below_a_stranger_s_message(
+    office: Office, session
+) -> None:
+    (one,) = crew(office, session, TELEGRAM)
+    receipt = await one.way.send(letter())
+
+    await one.way.send(letter(Act.REPLY, receipt={**receipt, "channel": "-5"}))
+    assert office.telegram.replies == []
+    await one.way.send(letter(Act.REPLY, receipt=receipt))
+    assert len(office.telegram.replies) == 1
+
+
+@pytest.mark.parametrize("known_by", ["its nonce", "its buttons"])
+async def test_discord_has_one_message_when_an_answer_was_lost(
+    office: Office, session, known_by: str
+) -> None:
+    (one,) = crew(office, session, DISCORD)
+    office.discord.faults.waiting.append(LOST)
+    with pytest.raises(NotTaken):
+        await one.way.send(letter())
+    if known_by == "its nonce":
+        office.discord.may_look = False
+    else:
+        office.discord.forget_nonces()
+
+    await one.way.send(letter(repeats=True, message=replace(MESSAGE, title="news")))
+
+    (posted,) = office.discord.roots
+    assert "news" in text_of(posted)
+
+
+async def test_a_test_goes_by_all_of_them(office: Office, session) -> None:
+    ways = crew(office, session, TELEGRAM, DISCORD, "teams = true")
+
+    results = [it for one in ways for it in [r async for r in try_way(one, "shop", 1_000)]]
+
+    assert [(it.way, it.is_good) for it in results] == [
+        (way, True) for way in ("telegram", "discord", "teams") for _ in range(3)
+    ]
+
+
+async def test_teams_gets_every_page_and_its_end_and_nothing_else(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, "teams = true", 'page = "pagerduty"') as it:
+        await it.play(30, trouble())
+        await it.play(60)
+
+        first, last = it.office.teams.texts
+        assert first.startswith("[shop] payments crash. It needs you.")
+        assert "It is over" in last
+
+
+async def test_a_card_is_never_too_large(office: Office, session) -> None:
+    (one,) = crew(office, session, "teams = true")
+
+    await one.way.send(letter(message=replace(MESSAGE, facts=(Fact("Note", HOSTILE * 9),) * 90)))
+
+    assert office.teams.texts[0].endswith("…")
+
+
+# --- answers ----------------------------------------------------------------------------------------
+
+
+@asynccontextmanager
+async def listening(it: Rehearsal, ear: str) -> AsyncGenerator[list[Answer]]:
+    """What people answer while the block runs."""
+    heard, found = list[Answer](), vars(it.teller)["_ears"][ear]
+    vars(found)["_take"] = lambda answer: (heard.append(answer), it.teller.take(answer))
+    task = asyncio.create_task(found.run())
+    try:
+        yield heard
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_who_belongs_to_the_telegram_group_may_acknowledge_and_note(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
+        chat = it.office.telegram
+        await it.play(5, trouble())
+        (root,), (reply,) = chat.roots, chat.replies
+        chat.click(root["message_id"], "acknowledge", person=8)
+        chat.click(root["message_id"], "acknowledge", id=-99)
+        chat.reply(reply["message_id"], "I am a stranger", person=8)
+        chat.click(root["message_id"], "note")
+        await until(lambda: len(chat.answered) == 3, 5)
+        assert heard == []
+        assert "Reply to the message" in chat.answered[-1]["text"]
+
+        chat.reply(reply["message_id"], "a new disk is coming")
+        chat.click(root["message_id"], "acknowledge", id_="old")
+        await until(lambda: len(heard) == 2, 5)
+        await it.play(2, trouble())
+
+        assert [(one.person, one.text) for one in heard] == [
+            ("ana7", "a new disk is coming"),
+            ("ana7", ""),
+        ]
+        assert "ana7 looks after it" in chat.roots[0]["text"]
+        (row,) = chat.roots[0]["reply_markup"]["inline_keyboard"]
+        assert [button["text"] for button in row] == ["Note"]
+
+
+async def test_a_telegram_chat_is_ours_however_its_name_is_written(tmp_path: Path) -> None:
+    async with (
+        rehearsal(tmp_path, 'telegram = "@Incidents"') as it,
+        listening(it, "Telegram") as heard,
+    ):
+        chat = it.office.telegram
+        chat.chat = "@Incidents"
+        await it.play(5, trouble())
+        number = chat.roots[0]["message_id"]
+        chat.click(number, "acknowledge", id=telegram.CHAT, username="incidents")
+        await until(lambda: heard, 5)
+
+        assert heard[0].person == "ana7"
+
+
+async def test_who_sees_the_discord_channel_may_acknowledge_and_note(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, DISCORD) as it, listening(it, "Discord") as heard:
+        chat = it.office.discord
+        chat.beats_every_ms = 50
+        await until(lambda: chat.sockets, 5)
+        await it.play(5, trouble())
+        await chat.click("acknowledge", channel="5")
+        await chat.click("note")
+        await until(lambda: len(chat.callbacks) == 2, 5)
+        assert heard == []
+        assert [one["type"] for one in chat.callbacks] == [4, 9]
+
+        await chat.click("note", text="a new disk is coming")
+        await chat.click("acknowledge")
+        await until(lambda: len(chat.callbacks) == 4, 5)
+        await it.play(2, trouble())
+
+        assert [(one.person, one.text) for one in heard] == [
+            ("ana", "a new disk is coming"),
+            ("ana", ""),
+        ]
+        assert "ana looks after it" in text_of(chat.roots[0])
+        await until(lambda: chat.beats > 1, 5)
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_discord_is_not_asked_on_and_on_for_connections_that_it_ends(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, DISCORD) as it:
+        it.office.discord.takes_connections = False
+        async with listening(it, "Discord"):
+            ear = vars(it.teller)["_ears"]["Discord"]
+            await until(lambda: ear.why, 5)
+            assert ear.why == "it does not take the connection"
+            await asyncio.sleep(60)
+            assert 3 <= it.office.discord.not_taken <= 7, "each pause is twice the one before"
+
+            it.office.discord.takes_connections = True
+            await until(lambda: not ear.why, 100)
+
+
+async def test_why_nobody_is_heard_stands_on_every_screen(tmp_path: Path) -> None:
+    async with (
+        rehearsal(tmp_path, TELEGRAM, DISCORD) as it,
+        listening(it, "Discord"),
+        listening(it, "Telegram"),
+    ):
+        it.office.discord.connections_left = 0
+        (it.office.secrets / "telegram-bot-token").write_text("12:other")
+        ears = vars(it.teller)["_ears"].values()
+        assert {type(ear) for ear in ears} == {TelegramAnswers, DiscordClicks}
+        await until(lambda: all(ear.why for ear in ears), 5)
+
+        said = " ".join(it.teller.notices)
+        assert "nobody can answer in Discord: it allows no further connection today" in said
+        assert "in Telegram: it refuses: Unauthorized; write a new token into the secret" in said

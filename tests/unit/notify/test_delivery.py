@@ -1,0 +1,128 @@
+"""Each way keeps its promise, whenever the teller or the receiver dies."""
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from tests.receivers.faults import LOST
+from tests.receivers.slack import CHANNEL
+from tests.unit.notify.rehearsal import rehearsal, trouble
+
+MOMENTS = ["before its intent", "before it is sent", "before its receipt", "after its receipt"]
+
+
+@pytest.mark.parametrize("moment", MOMENTS)
+async def test_slack_has_exactly_one_message(tmp_path: Path, moment: str) -> None:
+    async with rehearsal(tmp_path, 'slack = "#incidents"') as it:
+        it.dies_at = moment
+        await it.play(5, trouble())
+        it.dies_at = moment
+        await it.play(120)
+
+        (message,) = it.office.slack.roots
+        assert "over" in message["text"]
+        assert (
+            len(it.office.slack.replies) == 2
+        )  # That somebody is needed, and that nobody is any more.
+
+
+@pytest.mark.parametrize("moment", MOMENTS)
+async def test_pagerduty_wakes_exactly_once(tmp_path: Path, moment: str) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+        it.dies_at = moment
+        await it.play(5, trouble())
+        assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["triggered"]
+        it.dies_at = moment
+        await it.play(120)
+
+        assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["resolved"]
+
+
+async def test_an_alert_without_a_receipt_hears_who_looks_after_it(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+        it.dies_at = "before its receipt"
+        await it.play(1, trouble())
+        await it.play(3, replace(trouble(), acknowledged="ana"))
+
+        assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["acknowledged"]
+
+
+@pytest.mark.parametrize("moment", MOMENTS)
+async def test_mail_and_webhooks_come_at_least_once_and_repeats_have_the_same_id(
+    tmp_path: Path, moment: str
+) -> None:
+    async with rehearsal(tmp_path, "webhook = true", 'mail = "ana@example.com"') as it:
+        it.dies_at = moment
+        await it.play(5, trouble())
+        it.dies_at = moment
+        await it.play(120)
+
+        events = [event["type"] for event in it.office.webhook.events.values()]
+        assert events == ["incident.opened", "incident.closed"]
+        mails = it.office.mail.mails
+        assert len({mail["Message-ID"] for mail in mails}) == 2
+        assert len(mails) <= 3
+        for mail in mails:
+            again = [other for other in mails if other["Message-ID"] == mail["Message-ID"]][1:]
+            assert all("may have come before" in other.get_content() for other in again)
+
+
+async def test_a_receiver_that_is_away_gets_the_newest_state_and_no_backlog(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'slack = "#incidents"', "webhook = true") as it:
+        for receiver in (it.office.slack, it.office.webhook):
+            receiver.faults.is_down = True
+        await it.play(40, trouble())
+        assert any("NOT told by slack" in notice for notice in it.said[-1].notices)
+        await it.play(20)
+        for receiver in (it.office.slack, it.office.webhook):
+            receiver.faults.is_down = False
+        await it.play(120)
+
+        (message,) = it.office.slack.roots
+        assert "over" in message["text"]
+        # A 503 may come from something in between: that it is over is said in any case.
+        (event,) = it.office.webhook.events.values()
+        assert event["type"] == "incident.closed"
+        # When it happened, and not when it came.
+        assert event["timestamp"] == event["data"]["ended"]
+        assert it.said[-1].notices == ()
+
+
+async def test_an_answer_that_gets_lost_leaves_one_message_and_one_alert(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'slack = "#incidents"', 'page = "pagerduty"') as it:
+        it.office.slack.faults.waiting.append(LOST)
+        it.office.pagerduty.faults.waiting.append(LOST)
+        await it.play(10, trouble())
+
+        assert len(it.office.slack.roots) == 1
+        assert len(it.office.pagerduty.alerts) == 1
+
+
+async def test_no_late_trigger_overtakes_the_end(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+        await it.play(5, trouble())
+        it.office.pagerduty.faults.is_down = True
+        await it.play(60)
+        it.office.pagerduty.faults.is_down = False
+        await it.play(120)
+
+        assert [event["event_action"] for event in it.office.pagerduty.events] == [
+            "trigger",
+            "resolve",
+        ]
+
+
+async def test_who_names_another_channel_is_told_there(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'slack = "#former"') as it:
+        slack = it.office.slack
+        slack.channels["former"] = "C0000001"
+        await it.play(5, trouble())
+        orders = vars(it)["_orders"]
+        vars(it)["_orders"] = replace(orders, tell=replace(orders.tell, slack="#incidents"))
+        it.dies_at = "before its intent"
+        await it.play(5, trouble(), trouble(2, "orders"))
+        await it.play(60)
+
+        assert [message["channel"] for message in slack.roots] == ["C0000001", CHANNEL]
+        assert all("over" in message["text"] for message in slack.roots)

@@ -1,0 +1,224 @@
+"""An open incident does not hide a second fault, and old log lines do not reopen an incident."""
+
+from pathlib import Path
+
+import pytest
+
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import Ended, Ending
+from engine.incidents.views.situation import troubles
+from engine.notify.engine_status import Alarm, Situation, Trouble
+from engine.notify.grouping import Board
+from engine.notify.novelty import AlarmCauses
+from engine.notify.summary.impact import Feelings
+from engine.notify.summary.model import Felt
+from engine.telemetry.probe_failures import CERTIFICATE_EXPIRED, TIMEOUT
+from engine.telemetry.samples import USERS, HealthAnswer, HealthSeen, LinkSeen, LogSeen
+from engine.telemetry.sliding_window import SlidingWindow
+from tests.court import MANIFEST, OPERATOR
+from tests.unit.agents.test_exception_surges import CATALOG, THROWN, LoggedFleet
+from tests.unit.notify.rehearsal import rehearsal
+from tests.unit.notify.test_never_silent import more, rung
+from tests.unit.notify.test_new_causes import CHANNELS, acknowledge
+
+ENTRY = "gateway"
+REFUSED = ("password authentication failed for user <text>", "credential-refused")
+DISK_FULL = ("write failed: no space left on device", "disk-full")
+ERROR = "HTTP status 500"
+
+
+class Users(Feelings):
+    """The share of failing requests, as the test sets it."""
+
+    peak = well_since_ms = 0
+
+    def of(self, incident: str, subject: str) -> Felt:
+        return Felt(subject, self.peak, well_since_ms=self.well_since_ms)
+
+
+class Site(LoggedFleet):
+    """Five agents, the engine's own window and the notifier's grouping."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.window, self.board = SlidingWindow(MANIFEST, awaits_all=False), Board()
+        self.users, self.asked, self.failed, self.revision = Users(), 0, 0, 0
+        self.opened_ms: dict = {}
+        self.live(200)
+
+    def log(self, line: tuple[str, str], seconds: int) -> None:
+        for _ in range(seconds):
+            for window in (self.window, *self.windows.values()):
+                window.add(LogSeen(self.stream.now_ms, CATALOG, "error", line[0], 2, line[1]))
+            self.live(1)
+            for incident in self.incidents:
+                self.opened_ms.setdefault(incident.key, self.stream.now_ms)
+
+    def escalate(self) -> None:
+        while not self.court.council.open_incidents:
+            self.log(REFUSED, 1)
+        self.log(REFUSED, 6)
+        assert self.incidents[-1].status is IncidentStatus.HANDED_OVER
+
+    def resolve(self) -> None:
+        (incident,) = self.court.council.open_incidents
+        ended = Ended(self.court.command(), incident.key, incident.version, Ending.MENDED)
+        self.court.say(OPERATOR, ended)
+        assert not self.court.council.open_incidents
+
+    def probe(self, reason: str, after_s: int = 12) -> None:
+        self.live(after_s)
+        self.asked, self.failed = self.asked + 1, self.failed + bool(reason)
+        seen = LinkSeen(self.stream.now_ms, USERS, ENTRY, self.asked, self.failed, reason=reason)
+        self.window.add(seen)
+
+    def state(self) -> tuple[tuple[Trouble, ...], tuple[Alarm, ...]]:
+        council, now_ms = self.court.council, self.stream.now_ms
+        return troubles(council, self.window, self.opened_ms, now_ms=now_ms, feelings=self.users)
+
+    def news(self) -> str:
+        """Return the title of the notification that is due for a new cause, or ""."""
+        now_ms = self.stream.now_ms
+        situation = Situation(now_ms, "shop", "c", 0, troubles=self.state()[0])
+        (message,) = self.board.step(situation, (), now_ms)
+        before, self.revision = self.revision, message.revision
+        return message.title if message.revision > before else ""
+
+
+def escalated(first_probe: str | None = "") -> Site:
+    site = Site()
+    site.escalate()
+    if first_probe is not None:
+        site.probe(first_probe, 0)
+    assert site.news()
+    return site
+
+
+@pytest.mark.parametrize("first_probe", ["", ERROR])
+@pytest.mark.parametrize("is_acknowledged", [False, True])
+async def test_an_expired_certificate_behind_an_escalated_incident_is_sent_once(
+    tmp_path: Path, first_probe: str, is_acknowledged: bool
+) -> None:
+    site = escalated(first_probe)
+    async with rehearsal(tmp_path, *CHANNELS) as it:
+        await it.play(5, *site.state()[0])
+        if is_acknowledged:
+            acknowledge(it)
+        await it.play(5, *site.state()[0])
+        before = rung(it)
+        site.probe(CERTIFICATE_EXPIRED)
+        await it.play(5, *site.state()[0])
+
+        assert CERTIFICATE_EXPIRED in it.office.mail.mails[-1]["Subject"]
+        assert CERTIFICATE_EXPIRED in it.office.slack.replies[-1]["text"]
+        assert is_acknowledged or more(it, before) == set(before)
+        before = rung(it)
+        it.restart(*CHANNELS)
+        site.probe(CERTIFICATE_EXPIRED)
+        await it.play(5, *site.state()[0])
+        assert more(it, before) == set()
+
+
+def test_a_reason_that_may_be_chance_must_occur_twice() -> None:
+    site, sent = escalated(ERROR), []
+    for reason in (ERROR, TIMEOUT, TIMEOUT, ERROR):
+        site.log(REFUSED, 1)
+        site.probe(reason)
+        sent.append(site.news().partition(".")[0])
+
+    assert sent == ["", "", "New failure: gateway probe: timeout", ""]
+
+
+def test_a_late_first_result_of_the_probe_is_not_a_new_failure() -> None:
+    site = escalated(None)
+    for after_s in (1, 12):
+        site.probe(TIMEOUT, after_s)
+        assert site.news() == ""
+
+
+@pytest.mark.parametrize("reason", [ERROR, CERTIFICATE_EXPIRED])
+def test_a_repeated_incident_is_sent_if_the_probe_fails_for_another_reason(reason: str) -> None:
+    site = escalated(ERROR)
+    site.resolve()
+    site.news()
+    site.escalate()
+    site.probe(reason, 0)
+
+    assert (reason in site.news()) is (reason != ERROR)
+
+
+def test_an_outage_of_an_earlier_incident_is_new_once_users_were_served() -> None:
+    site = escalated(ERROR)
+    site.resolve()
+    site.escalate()
+    site.probe("", 0)
+    assert site.news() == ""
+    site.probe(ERROR)
+
+    assert ERROR in site.news()
+
+
+def test_an_outage_that_returns_is_sent_until_it_flaps() -> None:
+    site, sent = escalated(ERROR), []
+    site.users.peak = 1_000
+    for _ in range(5):
+        site.log(REFUSED, 1)
+        site.probe("", 1)
+        site.users.well_since_ms = site.stream.now_ms
+        assert site.news() == ""
+        site.users.well_since_ms = 0
+        site.probe(ERROR, 1)
+        site.probe(ERROR, 1)
+        sent.append(ERROR in site.news())
+
+    assert sent == [True, True, True, False, False]
+
+
+def test_a_health_check_that_starts_to_fail_is_sent() -> None:
+    site = escalated()
+    for answer in (HealthAnswer.WELL, HealthAnswer.UNWELL, HealthAnswer.UNWELL):
+        site.live(1)
+        site.window.add(HealthSeen(site.stream.now_ms, CATALOG, answer, reason=ERROR))
+
+    assert site.news().startswith("New failure: catalog health check: HTTP status 500")
+
+
+def test_failing_requests_are_sent_where_there_is_no_probe() -> None:
+    site = escalated(None)
+    site.log(REFUSED, 20)
+    assert site.news() == ""
+    site.users.failing = site.users.peak = 900
+
+    assert site.news().startswith("New failure: requests of users fail")
+
+
+def test_another_cause_in_the_log_of_an_escalated_incident_is_sent() -> None:
+    site = escalated()
+    site.log(DISK_FULL, 20)
+
+    assert "disk" in site.news().partition(".")[0]
+    assert site.news() == ""
+
+
+def test_a_handover_alarm_names_the_new_failure_under_a_new_id() -> None:
+    site, causes = escalated(), AlarmCauses()
+    (first,) = causes.renamed(*reversed(site.state()))
+    site.probe(CERTIFICATE_EXPIRED)
+    (second,) = causes.renamed(*reversed(site.state()))
+
+    assert second.id != first.id
+    assert CERTIFICATE_EXPIRED in second.why
+
+
+@pytest.mark.parametrize("line", [REFUSED, (THROWN, "")])
+@pytest.mark.parametrize("goes_on", [False, True])
+def test_only_new_log_lines_reopen_an_incident(line: tuple[str, str], goes_on: bool) -> None:
+    site = Site()
+    site.log(line, 70)
+    site.resolve()
+    if goes_on:
+        site.log(line, 10)
+    else:
+        site.live(90)
+
+    assert len(site.incidents) == 1 + goes_on

@@ -1,0 +1,255 @@
+"""Nobody is left in the dark while something is open, whatever was said or was down before."""
+
+import asyncio
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.core.paths import RunPaths
+from engine.core.process.instance_lock import take
+from engine.notify import process
+from engine.notify.channels.response_listener import Ear
+from engine.notify.engine_status import Stage
+from engine.notify.escalation import MOST_ROUNDS
+from engine.notify.responses import Answer
+from tests.unit.notify.rehearsal import Rehearsal, rehearsal, situation, trouble
+from tests.until import until
+
+EVERYWHERE = (
+    'slack = "#incidents"',
+    "telegram = -1001234",
+    "discord = 424242424242424242",
+    "teams = true",
+    "webhook = true",
+    'mail = "ana@example.com"',
+    'page = "pagerduty"',
+    "acknowledged_s = 120",
+)
+
+
+def rung(it: Rehearsal) -> dict[str, int]:
+    """How often each way has made a sound."""
+    office, chats = it.office, ("slack", "telegram", "discord")
+    return {
+        **{chat: len(getattr(office, chat).replies) for chat in chats},
+        "teams": len(office.teams.cards),
+        "webhook": len(office.webhook.events),
+        "mail": len(office.mail.mails),
+        "pagerduty": len(office.pagerduty.alerts),
+    }
+
+
+def answer(it: Rehearsal) -> None:
+    """Somebody looks after all that stands."""
+    for message in it.journal.standing():
+        name = f"e{it.clock.now_ms} {message}"
+        it.teller.take(Answer(name, message.partition("/")[0], "ana", "slack"))
+
+
+def more(it: Rehearsal, before: dict[str, int]) -> set[str]:
+    return set(Counter(rung(it)) - Counter(before))
+
+
+async def test_an_acknowledgement_that_lapses_rings_again_everywhere(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, *EVERYWHERE) as it:
+        for _ in range(MOST_ROUNDS + 2):
+            await it.play(10, trouble())
+            answer(it)
+            await it.play(5, trouble())
+            before = rung(it)
+            await it.play(100, trouble())
+            assert more(it, before) == set()
+            await it.play(20, trouble())
+            assert more(it, before) == set(before)
+            *old, newest = it.office.pagerduty.alerts
+            assert {alert["status"] for alert in old} == {"resolved"}
+            assert newest["status"] == "triggered"
+        await it.play(120)
+
+        assert {alert["status"] for alert in it.office.pagerduty.alerts} == {"resolved"}
+        keys = [alert["incident_key"] for alert in it.office.pagerduty.alerts]
+        assert len(keys) == len(set(keys))
+
+
+@pytest.mark.parametrize("moment", ["before it is sent", "before its receipt"])
+async def test_who_dies_as_it_rings_again_rings_once(tmp_path: Path, moment: str) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"', "acknowledged_s = 60") as it:
+        await it.play(5, trouble())
+        answer(it)
+        await it.play(50, trouble())
+        it.dies_at = moment
+        await it.play(30, trouble())
+
+        statuses = [alert["status"] for alert in it.office.pagerduty.alerts]
+        assert statuses == ["resolved", "triggered"]
+
+
+async def test_who_acknowledges_the_alert_that_rang_again_is_heard(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"', "acknowledged_s = 60") as it:
+        await it.play(5, trouble())
+        answer(it)
+        await it.play(70, trouble())
+        newest = it.office.pagerduty.alerts[-1]["incident_key"]
+        it.office.pagerduty.answer(newest, "Ben")
+        listening = vars(it.teller)["_ears"]["PagerDuty"]
+        ((message, key),) = vars(listening)["_standing"]().items()
+        await listening.ask_about(message, key)
+        await it.play(80, trouble())
+
+        # His word has lapsed, too.
+        assert (key, len(it.office.pagerduty.alerts)) == (newest, 3)
+
+
+async def test_an_incident_that_joins_what_somebody_looks_after_rings(tmp_path: Path) -> None:
+    broken = [trouble(number, f"service-{number}") for number in range(1, 8)]
+    async with rehearsal(tmp_path, *EVERYWHERE) as it:
+        await it.play(10, *broken)
+        answer(it)
+        await it.play(10, *broken)
+        before = rung(it)
+        await it.play(20, *broken, trouble(8, "service-8"))
+
+        assert more(it, before) == set(before)
+
+
+@pytest.mark.parametrize("acknowledged", ["by nobody", "here", "in the log"])
+async def test_a_plan_that_waits_for_a_word_is_told(tmp_path: Path, acknowledged: str) -> None:
+    late = trouble()
+    async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
+        await it.play(10, late)
+        if acknowledged == "here":
+            answer(it)
+        elif acknowledged == "in the log":
+            until_ms = it.clock.now_ms + 3_600_000
+            late = replace(late, acknowledged="ana", acknowledged_until_ms=until_ms)
+        await it.play(10, late)
+        before = rung(it)
+        await it.play(10, replace(late, stage=Stage.ASKS, do="Approve or refuse this"))
+
+        # An alert that nobody has acknowledged rings there anyway.
+        silent = {"pagerduty"} if acknowledged == "by nobody" else set()
+        assert more(it, before) == set(before) - silent
+        before = rung(it)
+        # With another pid it is another plan, and the same question.
+        await it.play(5, replace(late, stage=Stage.MENDING))
+        await it.play(10, replace(late, stage=Stage.ASKS))
+        assert more(it, before) == set()
+
+
+async def test_who_was_told_to_mend_it_himself_is_asked_after_a_short_freeze(
+    tmp_path: Path,
+) -> None:
+    asks = replace(trouble(), stage=Stage.ASKS, do="Approve or refuse this")
+    async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
+        await it.play(10, asks)
+        await it.play(20, replace(asks, stage=Stage.PEOPLE, do="Mend it yourself"))
+        before = rung(it)
+        await it.play(10, asks)
+
+        assert more(it, before) == set(before) - {"pagerduty"}
+
+
+async def test_who_has_said_yes_in_vain_is_called_for_the_next_plan(tmp_path: Path) -> None:
+    asks = replace(trouble(), stage=Stage.ASKS, do="Approve or refuse this")
+    async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
+        await it.play(10, asks)
+        before = rung(it)
+        await it.play(10, replace(asks, stage=Stage.MENDING, approved=1))
+        assert more(it, before) == set()
+        await it.play(10, replace(asks, approved=1))
+
+        assert more(it, before) == set(before) - {"pagerduty"}
+
+
+async def test_a_page_comes_within_ten_seconds_of_its_receiver_s_return(tmp_path: Path) -> None:
+    ways = ("slack", "telegram", "discord", "teams", "webhook", "pagerduty")
+    async with rehearsal(tmp_path, *EVERYWHERE) as it:
+        for way in ways:
+            getattr(it.office, way).faults.is_down = True
+        await it.play(900, trouble())
+        for way in ways:
+            getattr(it.office, way).faults.is_down = False
+        before = rung(it)
+        await it.play(10, trouble())
+
+        assert more(it, before) == set(ways)
+
+
+async def test_where_pagerduty_is_down_when_it_should_ring_again_the_next_one_is_called(
+    tmp_path: Path,
+) -> None:
+    ways = ('page = ["pagerduty", "mail"]', 'mail = "ana@example.com"', "acknowledged_s = 60")
+    async with rehearsal(tmp_path, *ways) as it:
+        await it.play(5, trouble())
+        answer(it)
+        await it.play(30, trouble())
+        it.office.pagerduty.faults.is_down = True
+        await it.play(80, trouble())
+
+        assert len(it.office.mail.mails) == 1
+
+
+async def test_who_never_answers_is_called_once_an_hour_in_the_end(tmp_path: Path) -> None:
+    page = 'page = [{ by = "mail", to = "ana@example.com", wait_s = 30 }]'
+    async with rehearsal(tmp_path, page) as it:
+        await it.play(600, trouble())
+        assert len(it.office.mail.mails) == 1 + MOST_ROUNDS
+        await it.play(3_600, trouble())
+
+        assert len(it.office.mail.mails) == 2 + MOST_ROUNDS
+
+
+async def test_a_teller_that_lost_its_engine_stays_until_the_next_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(process, "LOOK_EVERY_S", 0.01)
+    paths = RunPaths(tmp_path)
+    paths.make_private(paths.teller)
+    paths.make_private(paths.engine)
+    waiting = asyncio.create_task(process.until_replaced(paths))
+    await asyncio.sleep(0.1)
+    assert not waiting.done()
+
+    assert take(paths.engine)
+
+    await asyncio.wait_for(waiting, 5)
+    # Nor does it stay with a run that is gone.
+    await asyncio.wait_for(process.until_replaced(RunPaths(tmp_path / "gone")), 5)
+
+
+async def test_what_breaks_beside_the_messages_silences_none(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A login page of the network, say, in place of what a service answers."""
+    lines = ("webhook = true", 'public_url = "https://incidents.example.com"')
+
+    async def broken() -> None:
+        raise LookupError("url")
+
+    async with rehearsal(tmp_path, *lines) as it:
+        assert it.teller.pages is not None
+        monkeypatch.setattr(it.teller.pages.server, "run", broken)
+        task = asyncio.create_task(it.teller.run())
+        it.teller.hear(situation(it.clock, trouble()))
+        await until(lambda: bool(it.office.webhook.events) or task.done())
+        assert not task.done()
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
+async def test_a_chat_that_says_what_nobody_understands_is_asked_again() -> None:
+    class Odd(Ear):
+        name = "Discord"
+
+        async def listen(self) -> None:
+            raise KeyError("url")
+
+    ear = Odd()
+    task = asyncio.create_task(ear.run())
+    await until(lambda: bool(ear.why) or task.done())
+    assert not task.done()
+    assert ear.why == "Discord answers what nobody understands (KeyError)"
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)

@@ -1,0 +1,160 @@
+"""A new incident or a new cause is sent on every channel. A repeat is not."""
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.notify.engine_status import Alarm, Away, Fact, Stage, Trouble
+from engine.notify.grouping import Board
+from engine.notify.novelty import AlarmCauses
+from engine.notify.responses import Answer
+from tests.unit.notify.rehearsal import Rehearsal, VirtualClock, rehearsal, situation, trouble
+from tests.unit.notify.test_never_silent import EVERYWHERE, more, rung
+
+CHANNELS = tuple(it for it in EVERYWHERE if not it.startswith("acknowledged_s"))
+
+
+def incident(number: int, fault: str, stage: Stage = Stage.PEOPLE) -> Trouble:
+    return replace(trouble(number, "web", stage), title=f"web has {fault}", fault=f"web {fault}")
+
+
+def undiagnosed(number: int, stage: Stage = Stage.MENDING) -> Trouble:
+    return replace(trouble(number, "web", stage), fault="web", is_undiagnosed=True)
+
+
+def acknowledge(it: Rehearsal) -> None:
+    (message,) = {name.partition("/")[0] for name in it.journal.standing()}
+    it.teller.take(Answer("click", message, "ana", "slack"))
+
+
+@pytest.mark.parametrize("gap_s", [0, 19, 60])
+@pytest.mark.parametrize("is_acknowledged", [False, True])
+async def test_a_second_incident_with_another_cause_pages_on_every_channel(
+    tmp_path: Path, gap_s: int, is_acknowledged: bool
+) -> None:
+    async with rehearsal(tmp_path, *CHANNELS) as it:
+        await it.play(10, incident(1, "no Redis"))
+        if is_acknowledged:
+            acknowledge(it)
+        await it.play(5, incident(1, "no Redis"))
+        await it.play(gap_s)
+        before = rung(it)
+        await it.play(3, undiagnosed(2))
+        await it.play(3, incident(2, "a full disk"))
+
+        assert more(it, before) == set(before)
+        assert it.office.mail.mails[-1]["Subject"] == "[shop] web has a full disk"
+        statuses = [alert["status"] for alert in it.office.pagerduty.alerts]
+        assert statuses == ["resolved", "triggered"]
+        before = rung(it)
+        await it.play(100, incident(2, "a full disk"))
+        assert more(it, before) == set()
+
+
+async def test_a_new_cause_of_an_open_incident_is_sent_once(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, *CHANNELS) as it:
+        await it.play(5, undiagnosed(1, Stage.PEOPLE))
+        for fault in ("no Redis", "a full disk"):
+            before = rung(it)
+            await it.play(5, incident(1, fault))
+            assert more(it, before) == set(before)
+        before = rung(it)
+        it.restart(*CHANNELS)
+        for fault in ("no Redis", "a full disk", "a full"):
+            await it.play(5, incident(1, fault))
+        assert more(it, before) == set()
+
+
+async def test_a_new_cause_of_an_acknowledged_incident_is_sent_without_a_new_alert(
+    tmp_path: Path,
+) -> None:
+    async with rehearsal(tmp_path, *CHANNELS) as it:
+        await it.play(5, incident(1, "no Redis"))
+        acknowledge(it)
+        await it.play(5, incident(1, "no Redis"))
+        await it.play(5, incident(1, "a full disk"))
+
+        assert "a full disk" in it.office.mail.mails[-1]["Subject"]
+        assert "a full disk" in it.office.slack.replies[-1]["text"]
+        assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["acknowledged"]
+
+
+async def test_the_same_kind_of_fault_with_another_exception_is_a_new_incident(
+    tmp_path: Path,
+) -> None:
+    async with rehearsal(tmp_path, *CHANNELS) as it:
+        await it.play(5, replace(incident(1, "errors"), template="KeyError: <text>"))
+        before = rung(it)
+        await it.play(5, replace(incident(2, "errors"), template="KeyError: <text>"))
+        assert more(it, before) == set()
+        await it.play(5, replace(incident(3, "errors"), template="OSError: <text>"))
+        assert more(it, before) == set(before)
+
+
+async def test_a_new_incident_that_needs_nobody_reaches_the_chat_and_pages_nobody(
+    tmp_path: Path,
+) -> None:
+    async with rehearsal(tmp_path, *CHANNELS) as it:
+        await it.play(3, undiagnosed(1))
+        await it.play(5, incident(1, "crashed", Stage.MENDING))
+        assert it.office.slack.replies == []
+        await it.play(5)
+        await it.play(5, incident(2, "a leak", Stage.MENDING))
+
+        assert ["a leak" in reply["text"] for reply in it.office.slack.replies] == [True]
+        assert (it.office.pagerduty.alerts, it.office.mail.mails) == ([], [])
+
+
+async def test_two_faults_that_alternate_stop_paging(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+        for number in range(1, 30):
+            await it.play(2, undiagnosed(number))
+            await it.play(5, incident(number, ("no Redis", "a full disk")[number % 2]))
+            await it.play(5)
+
+        assert len(it.office.pagerduty.alerts) == 6
+
+
+async def test_an_incident_that_replaces_another_in_a_summary_is_sent(tmp_path: Path) -> None:
+    broken = [trouble(number, f"service-{number}") for number in range(1, 8)]
+    async with rehearsal(tmp_path, 'mail = "ana@example.com"') as it:
+        await it.play(5, *broken)
+        await it.play(65, *broken[:-1], trouble(8, "service-8"))
+
+        assert "service-8" in it.office.mail.mails[-1].get_content()
+
+
+@pytest.mark.parametrize("apart_s", [0, 5])
+async def test_two_silent_nodes_are_both_named(tmp_path: Path, apart_s: int) -> None:
+    m3, m5 = Away("m3", 1, ("search",)), Away("m5", 2, ("cart",))
+    async with rehearsal(tmp_path, *CHANNELS) as it:
+        await it.play(apart_s, away=(m3,))
+        await it.play(3, away=(m3, m5))
+
+        for text in (it.office.mail.mails[-1]["Subject"], it.office.slack.replies[-1]["text"]):
+            assert "m3" in text
+            assert "m5" in text
+
+
+def test_a_flapping_fault_does_not_show_its_old_error_while_it_is_resolved() -> None:
+    board, clock = Board(), VirtualClock()
+    for number in range(1, 5):
+        failing = replace(trouble(number), facts=(Fact("Its log says", "wrong password"),))
+        board.step(situation(clock, failing), (), clock.now_ms)
+        (message,) = board.step(situation(clock), (), clock.now_ms)
+
+    assert not message.is_over
+    assert "wrong password" not in str(message.facts)
+
+
+def test_a_handover_alarm_gets_a_new_id_for_a_new_cause_only() -> None:
+    causes, key = AlarmCauses(), incident(1, "").key
+    alarm = Alarm(key, "handed-over", "why", incident=key)
+
+    ids = [
+        causes.renamed([alarm], [incident(1, fault)])[0].id
+        for fault in ("no Redis", "no Redis", "a full disk", "no Redis")
+    ]
+
+    assert ids == [key, key, f"{key} cause 2", f"{key} cause 2"]

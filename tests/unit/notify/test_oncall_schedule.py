@@ -1,0 +1,107 @@
+"""Who is called when, by the clock on the wall."""
+
+from datetime import datetime
+from pathlib import Path
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from engine.cli.doctor_notify import examine_tell
+from engine.core.codec import Malformed
+from engine.notify.oncall_schedule import gaps, is_on
+from engine.notify.settings import Step, Tell, read_tell
+from tests.unit.notify.rehearsal import rehearsal, trouble
+
+LONDON = ZoneInfo("Europe/London")
+ROTA = """page = [
+  { by = "mail", to = "ana@example.com", wait_s = 60, when = "mon-fri 08:00-20:00" },
+  { by = "mail", to = "ben@example.com", wait_s = 60, when = ["mon-fri 20:00-08:00", "sat,sun"] },
+  { by = "mail", to = "cy@example.com", wait_s = 60 },
+]
+zone = "Europe/London\""""
+
+
+def at(text: str) -> datetime:
+    return datetime.fromisoformat(text).replace(tzinfo=LONDON)
+
+
+@pytest.mark.parametrize(
+    ("when", "now", "on"),
+    [
+        ("", "2026-09-21T03:00", True),
+        ("mon-fri 08:00-20:00", "2026-09-21T08:00", True),
+        ("mon-fri 08:00-20:00", "2026-09-21T20:00", False),
+        ("Monday-Friday 8:00-20:00", "2026-09-19T12:00", False),
+        # Friday's night ends on Saturday, and Sunday's is nobody's.
+        ("mon-fri 20:00-08:00", "2026-09-19T07:59", True),
+        ("mon-fri 20:00-08:00", "2026-09-21T07:59", False),
+        ("sat,sun", "2026-09-20T23:59", True),
+        ("sat-mon 00:00-24:00", "2026-09-21T23:59", True),
+        ("20:00-08:00", "2026-09-21T02:00", True),
+    ],
+)
+def test_times_of_the_week(when: str, now: str, on: bool) -> None:
+    assert is_on(when, at(now)) == on
+
+
+def test_it_goes_by_the_clock_on_the_wall_also_when_that_is_changed() -> None:
+    tell = Tell(page=(Step("pagerduty", when="08:00-20:00"), Step("pagerduty")), zone=str(LONDON))
+
+    for day in ("2026-10-24", "2026-10-26"):  # The last day of summer time, and the first after it.
+        before, after = at(f"{day}T07:59"), at(f"{day}T08:00")
+        assert tell.on_duty(int(before.timestamp()) * 1_000) == {1}
+        assert tell.on_duty(int(after.timestamp()) * 1_000) == {0, 1}
+
+
+@pytest.mark.parametrize(
+    ("rota", "said"),
+    [
+        ([], []),
+        (["mon 08:00-10:00", ""], []),
+        (["mon-fri", "sat,sun"], []),
+        (["mon-fri 08:00-20:00", ("mon-thu 20:00-08:00", "sat")], ["fri 20:00 to sat 00:00", "sun 00:00 to mon 08:00"]),
+        (["08:00-08:00"], []),
+    ],
+)  # fmt: skip
+def test_gaps_are_named(rota: list[str], said: list[str]) -> None:
+    assert gaps(rota) == said
+
+
+def test_the_doctor_names_gaps_and_whose_clock_it_is() -> None:
+    tell = Tell(page=(Step("pagerduty", when="tue-sun"),))
+
+    said = [it.detail for it in examine_tell(tell)]
+
+    assert any("on duty: mon 00:00 to tue 00:00; everybody is called then" in it for it in said)
+    assert any("this machine's clock" in it for it in said)
+
+
+@pytest.mark.parametrize("when", ["weekdays", "mon-fri 8-20", "mon 08:00", "25:00-26:00", "mon 24:30-25:00"])  # fmt: skip
+def test_what_is_no_time_is_refused(tmp_path: Path, when: str) -> None:
+    (tmp_path / "tell.toml").write_text(f'[tell]\npage = [{{ by = "pagerduty", when = "{when}" }}]')
+
+    with pytest.raises(Malformed, match=f"{when}.* is no time of the week; write mon-fri"):
+        read_tell(tmp_path / "tell.toml")
+
+
+async def test_who_is_on_duty_is_called_and_then_the_next_one(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, ROTA) as it:
+        it.clock.now_ms = int(at("2026-09-22T19:59").timestamp()) * 1_000
+        await it.play(70, trouble())
+        # Ana's day ended as she was called: it is Ben's turn now, and then Cy's.
+        assert [mail["To"] for mail in it.office.mail.mails] == [
+            "ana@example.com",
+            "ben@example.com",
+        ]
+        await it.play(120, trouble())
+
+        called = [mail["To"].partition("@")[0] for mail in it.office.mail.mails]
+        assert called == ["ana", "ben", "cy", "ben"]
+
+
+async def test_where_nobody_is_on_duty_everybody_is_called(tmp_path: Path) -> None:
+    page = 'page = [{ by = "mail", to = "ana@example.com", when = "mon 08:00-08:01" }]'
+    async with rehearsal(tmp_path, page, 'zone = "UTC"') as it:
+        await it.play(5, trouble())
+
+        assert len(it.office.mail.mails) == 1

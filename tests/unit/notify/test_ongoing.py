@@ -1,0 +1,40 @@
+"""A notification that an incident is over does not read as an all-clear during another outage."""
+
+from pathlib import Path
+
+import pytest
+
+from engine.notify.engine_status import Trouble, Users
+from tests.unit.notify.rehearsal import rehearsal, trouble
+from tests.unit.notify.test_new_causes import CHANNELS
+
+BUT = "This incident is over, but"
+
+
+@pytest.mark.parametrize(
+    ("others", "failing", "expected"),
+    [
+        ((), 0, "It is over."),
+        ((), 1_000, f"{BUT} user requests are failing now."),
+        ((trouble(2, "redis"),), 1_000, f"{BUT} shop/redis#2 is still open: redis crash."),
+        (
+            (trouble(2, "redis"), trouble(3, "cart")),
+            0,
+            f"{BUT} 2 others are still open, including shop/redis#2: redis crash.",
+        ),
+    ],
+)
+async def test_the_end_of_an_incident_names_what_still_fails(
+    tmp_path: Path, others: tuple[Trouble, ...], failing: int, expected: str
+) -> None:
+    async with rehearsal(tmp_path, *CHANNELS) as it:
+        await it.play(5, trouble(1))
+        await it.play(20)
+        await it.play(20, *others, users=Users("users", failing))
+
+        headline = f"[shop] payments crash. {expected}"
+        assert it.office.mail.mails[-1].get_content().splitlines()[0] == headline
+        assert it.office.slack.replies[-1]["text"].endswith(headline)
+        sent = len(it.office.mail.mails), len(it.office.slack.replies)
+        await it.play(20, *others, users=Users("users", 0))
+        assert (len(it.office.mail.mails), len(it.office.slack.replies)) == sent

@@ -1,0 +1,169 @@
+"""What people click and write elsewhere is heard, over renewed sockets and without a public address."""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+import aiohttp
+import pytest
+
+from engine.core.codec import Malformed
+from engine.notify.channels.pagerduty_responses import PagerDutyAnswers
+from engine.notify.channels.slack import Slack
+from engine.notify.channels.slack_clicks import SlackClicks
+from engine.notify.responses import Answer
+from engine.notify.secrets import Secrets
+from engine.notify.settings import Tell, read_tell
+from tests.receivers.office import Office, open_office
+from tests.unit.notify.rehearsal import rehearsal, trouble
+from tests.until import until
+
+
+def tell_of(office: Office) -> Tell:
+    file = office.secrets.parent / "tell.toml"
+    file.write_text(office.settings('slack = "#incidents"', 'page = "pagerduty"'))
+    tell = read_tell(file)
+    assert tell is not None
+    return tell
+
+
+@asynccontextmanager
+async def clicks(office: Office, heard: list[Answer]) -> AsyncGenerator[SlackClicks]:
+    async with aiohttp.ClientSession() as session:
+        tell = tell_of(office)
+        slack = Slack(tell, Secrets(tell.secrets, {}), session)
+        listening = SlackClicks(slack, session, heard.append)
+        task = asyncio.create_task(listening.run())
+        try:
+            yield listening
+        finally:
+            task.cancel()
+            with suppress(asyncio.CancelledError):
+                await task
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_clicks_and_notes_are_heard_also_after_the_socket_was_renewed(tmp_path: Path) -> None:
+    heard: list[Answer] = []
+    async with open_office(tmp_path) as office, clicks(office, heard):
+        await until(lambda: office.slack.sockets)
+        await office.slack.click("e1", "acknowledge", "m1")
+        await office.slack.click("e2", "note", "m1")
+        await until(lambda: office.slack.views)
+        await office.slack.write("e3", "a new disk is coming", "ben")
+        await until(lambda: len(heard) == 2)
+        await office.slack.refresh()
+        await until(lambda: len(office.slack.sockets) == 2)
+        await office.slack.click("e4", "acknowledge", "m2")
+        await until(lambda: len(heard) == 3)
+
+    assert office.slack.acknowledged == ["e1", "e2", "e3", "e4"]
+    assert heard == [
+        Answer("e1", "m1", "ana", "slack"),
+        Answer("e3", "m1", "ben", "slack", "a new disk is coming"),
+        Answer("e4", "m2", "ana", "slack"),
+    ]
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_a_click_that_makes_no_sense_ends_nothing(tmp_path: Path) -> None:
+    heard: list[Answer] = []
+    async with open_office(tmp_path) as office, clicks(office, heard):
+        await until(lambda: office.slack.sockets)
+        for payload in ({}, {"user": 7}, {"user": {"id": "U"}, "type": "x", "actions": []}, None):
+            said = {"type": "interactive", "envelope_id": "e", "payload": payload}
+            await office.slack.sockets[-1].send_json(said)
+        await office.slack.click("e9", "acknowledge", "m1")
+        await until(lambda: heard)
+
+    assert len(heard) == 1
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_a_missing_scope_for_clicks_is_said(tmp_path: Path) -> None:
+    async with open_office(tmp_path) as office:
+        office.slack.scopes.remove("connections:write")
+        async with clicks(office, []) as listening:
+            await until(lambda: listening.why)
+
+    assert "connections:write" in listening.why
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_slack_is_not_asked_on_and_on_for_sockets_that_it_ends(tmp_path: Path) -> None:
+    async with open_office(tmp_path) as office:
+        office.slack.ends_sockets = "too_many_websockets"
+        async with clicks(office, []) as listening:
+            await until(lambda: listening.why)
+            await asyncio.sleep(2)
+
+            assert len(office.slack.opened_s) <= 3
+            assert "ten connections of this app are open already" in listening.why
+            office.slack.ends_sockets = ""
+            await until(lambda: not listening.why)
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_a_pause_that_slack_asks_for_counts_for_sockets_too(tmp_path: Path) -> None:
+    async with open_office(tmp_path) as office:
+        office.slack.pauses_s = [4]
+        async with clicks(office, []):
+            await until(lambda: office.slack.sockets)
+
+    first, second = office.slack.opened_s
+    assert second - first >= 4
+
+
+async def test_who_acknowledges_in_pagerduty_ends_the_calling(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"', 'slack = "#incidents"') as it:
+        await it.play(5, trouble())
+        (name,) = it.journal.standing_at("pagerduty")
+        it.office.pagerduty.answer(name, "Ana Ito")
+        it.office.pagerduty.note(name, "Ana Ito", "on my way")
+        listening = vars(it.teller)["_ears"]["PagerDuty"]
+        assert isinstance(listening, PagerDutyAnswers)
+        await listening.ask_about(name)
+        await listening.ask_about(name)
+        await it.play(5, trouble())
+
+        (message,) = it.office.slack.roots
+        assert "Ana Ito looks after it" in message["text"]
+        memory = vars(vars(it.teller)["_dispatcher"])["_memory"]
+        assert [(one.person, one.text) for one in memory.speech.waiting] == [
+            ("Ana Ito", ""),
+            ("Ana Ito", "on my way"),
+        ]
+
+
+async def test_our_own_event_in_pagerduty_is_nobodys_answer(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"', 'slack = "#incidents"') as it:
+        await it.play(5, trouble())
+        (name,) = it.journal.standing_at("pagerduty")
+        it.teller.take(Answer("e1", name, "ana", "slack"))
+        await it.play(5, trouble())
+        (alert,) = it.office.pagerduty.alerts
+        assert alert["status"] == "acknowledged"
+        it.office.pagerduty.note(name, "", "from an integration")
+        listening = vars(it.teller)["_ears"]["PagerDuty"]
+        assert isinstance(listening, PagerDutyAnswers)
+        await listening.ask_about(name)
+        await it.play(5, trouble())
+
+        memory = vars(vars(it.teller)["_dispatcher"])["_memory"]
+        assert [(one.person, one.text) for one in memory.speech.waiting] == [
+            ("ana", ""),
+            ("somebody", "from an integration"),
+        ]
+        assert [one.person for one in memory.board.acknowledged.values()] == ["ana"]
+
+
+async def test_an_api_that_refuses_the_token_is_said(tmp_path: Path) -> None:
+    async with open_office(tmp_path) as office, aiohttp.ClientSession() as session:
+        tell = tell_of(office)
+        secrets = Secrets(tell.secrets, {})
+        listening = PagerDutyAnswers(tell, secrets, session, lambda: {"m1"}, lambda _: None)
+        (office.secrets / "pagerduty-api-token").unlink()
+
+        with pytest.raises(Malformed, match="pagerduty-api-token is missing"):
+            await listening.ask_about("m1")

@@ -1,0 +1,158 @@
+"""Somebody asks in the incidents' channel and is answered there: who may, how often, and that words stay words."""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+import aiohttp
+import pytest
+
+from engine.core.codec import Malformed
+from engine.notify.ask_subprocess import Part, Reply, Said
+from engine.notify.channels.slack import Slack
+from engine.notify.channels.slack_clicks import SlackClicks
+from engine.notify.channels.slack_questions import MOST_ASKED, Questions
+from engine.notify.secrets import Secrets
+from engine.notify.settings import read_tell
+from tests.receivers.office import Office, open_office
+from tests.receivers.slack import words_of
+from tests.unit.notify.rehearsal import VirtualClock, rehearsal, trouble
+from tests.until import until
+
+OURS = Reply(
+    (Said("Payments crashed <!channel> & is back.", ("7",)),),
+    (Part("Why", (Said("It got signal 9, password=hunter22", ("7:9",)),)),),
+)
+
+
+class Desk:
+    """Answers, and remembers what was asked."""
+
+    def __init__(self) -> None:
+        self.asked: list[str] = []
+        self.has_model = False
+
+    async def __call__(self, text: str, *, by_model: bool = False) -> Reply:
+        self.asked.append(text)
+        if "#9" in text:
+            raise Malformed("there is no incident #9 here")
+        if by_model:
+            return Reply((Said("A better word.", ("7",)),), written_by="little-1, free")
+        return OURS
+
+
+class Room:
+    def __init__(self, office: Office, desk: Desk, questions: Questions) -> None:
+        self.slack, self.desk, self.questions = office.slack, desk, questions
+
+    async def ask(self, *words: str, **more: str) -> str:
+        """The only answer below the question, as people read it."""
+        stamp = await self.slack.ask(*words, **more)
+        await until(lambda: self.slack.below(stamp))
+        (reply,) = self.slack.below(stamp)
+        return "".join(map(words_of, reply.get("blocks", []))) or str(reply["text"])
+
+
+@pytest.fixture
+async def room(tmp_path: Path) -> AsyncGenerator[Room]:
+    async with a_room(tmp_path) as it:
+        yield it
+
+
+@asynccontextmanager
+async def a_room(folder: Path) -> AsyncGenerator[Room]:
+    async with open_office(folder) as office, aiohttp.ClientSession() as session:
+        (folder / "tell.toml").write_text(office.settings('slack = "#incidents"'))
+        tell = read_tell(folder / "tell.toml")
+        assert tell is not None
+        slack, desk = Slack(tell, Secrets(tell.secrets, {}), session), Desk()
+        numbers = {"1700000000.000042": "7"}
+        questions = Questions(
+            slack, desk, lambda at: numbers.get(at, ""), lambda: desk.has_model, VirtualClock()
+        )
+        clicks = SlackClicks(slack, session, lambda _: None, questions.take)
+        tasks = [asyncio.create_task(it.run()) for it in (clicks, questions)]
+        try:
+            await until(lambda: office.slack.sockets)
+            yield Room(office, desk, questions)
+        finally:
+            for task in tasks:
+                task.cancel()
+                with suppress(asyncio.CancelledError):
+                    await task
+
+
+async def test_a_question_is_answered_below_it_with_its_evidence(room: Room) -> None:
+    said = await room.ask("why is &lt;checkout&gt; slow, <@U8>? see <http://a.example|a.example>")
+
+    assert room.desk.asked == ["why is <checkout> slow, ? see a.example"]
+    assert "Payments crashed <!channel> & is back. [7]" in said
+    assert "It got signal 9, password=<secret> [7:9]" in said
+
+
+async def test_in_the_thread_of_an_incident_that_one_is_meant(room: Room) -> None:
+    await room.slack.ask("why?", thread="1700000000.000042")
+    await until(lambda: room.desk.asked)
+
+    assert room.desk.asked == ["why? (incident 7)"]
+
+
+async def test_a_models_words_take_the_place_of_ours(room: Room) -> None:
+    room.desk.has_model = True
+    stamp = await room.slack.ask("why?")
+    await until(lambda: "better" in "".join(it["text"] for it in room.slack.below(stamp)))
+
+    assert len(room.slack.below(stamp)) == 1
+
+
+async def test_why_there_is_no_answer_is_said(room: Room) -> None:
+    assert await room.ask("incident #9") == "there is no incident #9 here"
+
+
+@pytest.mark.parametrize(
+    "more",
+    [
+        {"person": "U666"},
+        {"channel": "C0000000"},
+        {"event": {"bot_id": "B1"}},
+        {"is_ext_shared_channel": True, "event": {"user_team": "T9"}},
+    ],
+)
+async def test_nobody_else_is_answered(room: Room, more: dict[str, object]) -> None:
+    await room.slack.ask("what is open?", **more)  # type: ignore[arg-type]
+    await room.ask("why?")
+
+    assert room.desk.asked == ["why?"]
+
+
+async def test_nobody_asks_without_end_or_is_answered_twice(room: Room) -> None:
+    for number in range(MOST_ASKED + 3):
+        stamp = await room.slack.ask(f"why {number}?", event={"ts": "1"}, event_id=f"Ev{number}")
+        await room.slack.ask("again", event_id=f"Ev{number}")
+        await until(lambda: len(room.slack.acknowledged) == 2 * (number + 1))  # noqa: B023 -- within its turn
+        assert stamp
+    await room.ask("and I?", person="U8")
+
+    assert room.desk.asked == [*(f"why {number}?" for number in range(MOST_ASKED)), "and I?"]
+
+
+async def test_a_missing_scope_is_said(room: Room) -> None:
+    room.slack.scopes.remove("channels:read")
+    await room.slack.ask("why?")
+    await until(lambda: room.questions.why)
+
+    assert "add the scope channels:read" in room.questions.why
+
+
+async def test_a_thread_is_known_when_its_incident_is_long_over(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'slack = "#incidents"') as it:
+        await it.play(3, trouble(7))
+        await it.play(700)
+        it.journal.close()
+        it.start()
+        (message,) = it.office.slack.roots
+
+        assert "over" in message["text"]
+        assert it.teller.incident_at(message["ts"]) == "7"
+        assert it.teller.incident_at("1") == ""

@@ -1,0 +1,126 @@
+"""However much breaks, people get a few messages, and every open incident is in one of them."""
+
+import random
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.notify.engine_status import Ended, Stage, Trouble
+from tests.unit.notify.rehearsal import rehearsal, trouble
+
+MOST_OPEN = 16
+"""More incidents than that the council does not open."""
+WAYS = ('slack = "#incidents"', "webhook = true", 'mail = "ana@example.com"', 'page = "pagerduty"')
+
+
+async def test_five_hundred_alerts_and_forty_flapping_services_are_under_ten_messages(
+    tmp_path: Path,
+) -> None:
+    rng, number, open_ones = random.Random(7), 0, dict[str, Trouble]()
+    services = [f"service-{it}" for it in range(40)]
+    async with rehearsal(tmp_path, *WAYS) as it:
+        while number < 500 or it.clock.now_ms % 120_000:
+            for _ in range(5):
+                name = rng.choice(services)
+                if name in open_ones:
+                    del open_ones[name]
+                elif len(open_ones) < MOST_OPEN:
+                    number += 1
+                    open_ones[name] = trouble(
+                        number, name, rng.choice([Stage.MENDING, Stage.PEOPLE])
+                    )
+            await it.play(1, *open_ones.values())
+        # The storm has to end somewhere to be looked at.
+        await it.play(3, *open_ones.values())
+
+        office = it.office
+        assert len(office.slack.roots) < 10
+        assert len(office.pagerduty.alerts) < 10
+        assert len({mail["Subject"].removeprefix("Re: ") for mail in office.mail.mails}) < 10
+        assert len(open_ones) > 5
+        texts = " ".join(str(message["blocks"]) for message in office.slack.roots)
+        assert [it.title for it in open_ones.values() if it.title not in texts] == []
+
+
+async def test_who_reads_a_summary_knows_what_to_do_and_how_it_ended(tmp_path: Path) -> None:
+    broken = [replace(trouble(it, f"service-{it}"), do=f"Restart {it}") for it in range(1, 9)]
+    ends = tuple(Ended(it.key, f"ben restarted {it.subject}") for it in broken)
+    async with rehearsal(tmp_path, 'mail = "ana@example.com"') as it:
+        await it.play(5, *broken)
+        await it.play(60, ended=ends)
+
+        mails = [mail.get_content() for mail in it.office.mail.mails]
+        assert any("service-8 crash: Restart 8" in text for text in mails)
+        assert any("service-8 crash: ben restarted service-8" in text for text in mails)
+
+
+async def test_a_flapping_service_is_one_message_that_changes(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, *WAYS) as it:
+        for number in range(1, 20):
+            await it.play(10, trouble(number))
+            await it.play(10)
+
+        assert len(it.office.slack.roots) == 1
+        assert "mending it does not last" in str(it.office.slack.roots[0]["blocks"])
+        assert len(it.office.pagerduty.alerts) == 1
+        assert len(it.office.mail.mails) == 1
+        await it.play(700)
+        assert "over" in it.office.slack.roots[0]["text"]
+        assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["resolved"]
+        assert len(it.office.mail.mails) == 2
+
+
+async def test_a_fault_that_keeps_coming_back_needs_people_however_many_it_hurts(
+    tmp_path: Path,
+) -> None:
+    async with rehearsal(tmp_path, *WAYS) as it:
+        for number in range(1, 7):
+            one = replace(
+                trouble(number, stage=Stage.MENDING),
+                title=f"Checkout fails for {number} in 10: payments crashed",
+                fault="payments crash",
+            )
+            await it.play(10, one)
+            await it.play(10)
+
+        assert len(it.office.pagerduty.alerts) == 1
+
+
+async def test_a_fourth_fault_of_one_service_wakes_somebody_as_the_first_did(
+    tmp_path: Path,
+) -> None:
+    async with rehearsal(tmp_path, *WAYS) as it:
+        for number, fault in enumerate(("crash", "hang", "errors", "bad-deploy"), 1):
+            await it.play(60, replace(trouble(number), title=f"payments {fault}"))
+            assert len(it.office.pagerduty.alerts) == number
+            await it.play(120)
+            assert {alert["status"] for alert in it.office.pagerduty.alerts} == {"resolved"}
+
+
+async def test_what_the_swarm_mends_alone_wakes_nobody(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, *WAYS) as it:
+        await it.play(20, trouble(stage=Stage.MENDING))
+        await it.play(60)
+
+        assert len(it.office.slack.roots) == 1
+        assert "the swarm did this" in str(it.office.slack.roots[0]["blocks"])
+        assert it.office.slack.replies == []
+        assert it.office.pagerduty.alerts == []
+        assert it.office.mail.mails == []
+
+
+async def test_what_the_swarm_does_not_mend_in_time_wakes_somebody(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, *WAYS) as it:
+        await it.play(290, trouble(stage=Stage.MENDING))
+        assert it.office.pagerduty.alerts == []
+        await it.play(30, trouble(stage=Stage.MENDING))
+
+        assert len(it.office.pagerduty.alerts) == 1
+
+
+async def test_planned_work_wakes_nobody(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, *WAYS) as it:
+        await it.play(400, replace(trouble(), is_planned=True))
+
+        assert it.office.pagerduty.alerts == []
+        assert len(it.office.slack.roots) == 1

@@ -1,0 +1,489 @@
+"""A message's page: text stays text, only a form changes anything, and only for whom the link is."""
+
+import asyncio
+import re
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager, suppress
+from datetime import UTC
+from html.parser import HTMLParser
+from pathlib import Path
+
+import aiohttp
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from engine.cli.notify import personal_link
+from engine.consensus.cluster.fleet_manifest import OUTSIDE
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.notify.engine_status import Fact, Situation, Stage, Users
+from engine.notify.message import Message, clock
+from engine.notify.process import write_orders
+from engine.notify.responses import Answer
+from engine.notify.settings import Orders, Tell
+from engine.notify.summary.formatting import called
+from engine.notify.summary.model import Called, Said
+from engine.notify.web import server
+from engine.notify.web.curve import MOST_POINTS, UNKNOWN, Curve
+from engine.notify.web.links import ALL, Links
+from engine.notify.web.page_data import Sheet, Sheets
+from engine.notify.web.rendering import ANYBODY, Reader, list_of, page_of
+from engine.notify.web.site import Asked, Site
+from tests.unit.notify.rehearsal import BEGAN_MS, Rehearsal, rehearsal, trouble
+from tests.until import until
+
+PUBLIC = "https://incidents.example.com/ic"
+LINES = (f'public_url = "{PUBLIC}"', 'listen = "127.0.0.1:0"')
+DAY_MS = 86_400_000
+HOSTILE = [
+    "<script>alert(1)</script>",
+    '"><img src=x onerror=alert(1)>',
+    "\u202egpj.exe\u202c \u200f\u2066",
+    "</style></title></svg><b>",
+    "مرحبا بالعالم",
+    "W" * 5_000,
+    "&lt;b&gt; & ' \x00 \x1b[31m",
+]
+
+
+class Tags(HTMLParser):
+    """What a browser would make of it."""
+
+    def __init__(self, html: str) -> None:
+        super().__init__()
+        self.tags: list[str] = []
+        self.attributes: list[tuple[str, str | None]] = []
+        self.text = ""
+        self.feed(html)
+
+    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        self.tags.append(tag)
+        self.attributes += attrs
+
+    def handle_data(self, data: str) -> None:
+        self.text += data
+
+
+def sheet(text: str = "payments crashed", **changes: object) -> Sheet:
+    message = Message(
+        "ab" * 10, text, Stage.PEOPLE, text, (Fact(text, text),), ("x#1",), BEGAN_MS, do=text
+    )
+    curve = Curve().after(BEGAN_MS - 60_000, 0).after(BEGAN_MS + 60_000, 400)
+    called = (Called(BEGAN_MS, text, text, answered=True),)
+    found = Sheet(message, text, curve, called, (Said(text, BEGAN_MS),), BEGAN_MS)
+    return replace(found, message=replace(message, **changes))
+
+
+# --- the page ---------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("text", HOSTILE)
+@pytest.mark.parametrize(
+    "reader", [ANYBODY, Reader("ana", fresh="f" * 32), Reader("ana", writes=True)]
+)
+def test_whatever_a_text_holds_it_is_shown_and_does_nothing(text: str, reader: Reader) -> None:
+    reader = reader._replace(person=text) if reader.person else reader
+
+    plain, hostile = (Tags(page_of(sheet(it), reader, BEGAN_MS, UTC)) for it in ("payments", text))
+
+    assert hostile.tags == plain.tags
+    assert [name for name, _ in hostile.attributes] == [name for name, _ in plain.attributes]
+    assert "script" not in hostile.tags
+    assert not {name for name, _ in hostile.attributes} & {"src", "style", "onerror", "onload"}
+    # Nothing turns what follows it around.
+    assert not re.search("[\u200e\u200f\u202a-\u202e\u2066-\u2069\x00\x1b]", hostile.text)
+
+
+def test_it_loads_itself_anew_while_it_is_open_and_nobody_writes() -> None:
+    def reloads(found: Sheet, reader: Reader = ANYBODY) -> bool:
+        return 'http-equiv="refresh"' in page_of(found, reader, BEGAN_MS, UTC)
+
+    assert reloads(sheet())
+    assert not reloads(sheet(), Reader("ana", writes=True))
+    assert not reloads(sheet(stage=Stage.OVER, ended_ms=BEGAN_MS + 1))
+
+
+def test_the_page_of_a_plan_says_what_its_button_does_and_where_one_approves() -> None:
+    until_ms = BEGAN_MS + 900_000
+    asks = sheet(stage=Stage.ASKS, waits_until_ms=until_ms)
+
+    text = Tags(page_of(asks, Reader("ana", fresh="f" * 32), BEGAN_MS, UTC)).text
+
+    assert "This button only ends the calling; it approves nothing." in text
+    assert f"Approve or refuse the plan in: main.py console, until {clock(until_ms, UTC)}." in text
+
+
+def test_the_page_says_since_when_users_are_served_again() -> None:
+    text = Tags(page_of(sheet(well_since_ms=BEGAN_MS + 4_000), ANYBODY, BEGAN_MS, UTC)).text
+
+    assert f"served again since {clock(BEGAN_MS, UTC)}" in text
+
+
+def test_an_engine_that_says_nothing_is_missed() -> None:
+    assert "said nothing" not in page_of(sheet(), ANYBODY, BEGAN_MS + 5_000, UTC)
+    assert "said nothing" in page_of(sheet(), ANYBODY, BEGAN_MS + 60_000, UTC)
+    # Whoever knows nothing does not say that all is well.
+    assert "Nothing is open" in list_of([], BEGAN_MS, "ana", BEGAN_MS + 5_000, UTC)
+    for known_ms in (0, BEGAN_MS - 60_000):
+        assert "Nothing is open" not in list_of([], known_ms, "ana", BEGAN_MS, UTC)
+
+
+def test_a_curve_has_few_points_however_long_it_lasts_and_keeps_its_gaps() -> None:
+    curve = Curve()
+    for minute in range(3 * 24 * 60):
+        curve = curve.after(BEGAN_MS + 60_000 * minute, 100 if minute < 2_000 else 300)
+
+    assert MOST_POINTS // 2 <= len(curve.failing) <= MOST_POINTS
+    assert {100, 300} <= set(curve.failing) <= set(range(100, 301))
+    assert curve.after(curve.ends_ms + 10 * curve.step_ms, 5).failing.count(UNKNOWN) >= 5
+    assert curve.after(BEGAN_MS, 999) == curve
+    far = curve.after(BEGAN_MS + 10_000 * DAY_MS, 7)
+    assert len(far.failing) <= MOST_POINTS
+    assert far.failing[-1] == 7
+
+
+def test_a_clock_that_is_put_back_does_not_stop_the_curve() -> None:
+    ahead = Curve().after(BEGAN_MS + DAY_MS, 100)
+
+    assert ahead.after(BEGAN_MS, 200).failing == (200,)
+
+
+@pytest.mark.parametrize(
+    ("subject", "permille", "said"),
+    [
+        ("checkout", 0, "Checkout worked for everybody"),
+        ("checkout", 3, "Checkout failed for fewer than 1 in 100 in the worst 10 s"),
+        ("checkout", 400, "Checkout failed for 4 in 10 in the worst 10 s"),
+        ("checkout", 1_000, "Checkout failed for nearly everybody in the worst 10 s"),
+        (OUTSIDE, 400, "Requests failed for 4 in 10 in the worst 10 s"),
+    ],
+)
+def test_the_curve_is_told_in_words_that_fit(subject: str, permille: int, said: str) -> None:
+    curve = Curve().after(BEGAN_MS, 0).after(BEGAN_MS + 60_000, permille)
+    found = replace(sheet(), subject=subject, curve=curve)
+
+    assert said in Tags(page_of(found, ANYBODY, BEGAN_MS, UTC)).text
+
+
+def test_a_disk_that_cannot_be_read_does_not_make_open_incidents_vanish() -> None:
+    disk = {"works": True}
+
+    def read(_: str) -> bytes:
+        if not disk["works"]:
+            raise OSError("input/output error")
+        return b""
+
+    first = sheet().message
+    sheets = Sheets(read)
+    sheets.step([first], Situation(BEGAN_MS, "shop", "ab" * 32, 0), BEGAN_MS)
+    disk["works"] = False
+    later = Situation(BEGAN_MS + 60_000, "shop", "ab" * 32, 0)
+    with pytest.raises(OSError, match="input"):
+        sheets.step([replace(first, name="cd" * 10), first], later, BEGAN_MS + 60_000)
+
+    assert [it.message for it in sheets.open_ones] == [first]
+    # So that the page says since when nobody knows more.
+    assert sheets.known_ms == BEGAN_MS
+
+
+def test_who_answers_again_when_he_was_called_again_is_named_again() -> None:
+    message = sheet().message
+    sheets = Sheets(lambda _: b"")
+
+    def acknowledged(person: str, at_ms: int) -> None:
+        now = Situation(at_ms, "shop", "ab" * 32, 0)
+        sheets.step([replace(message, acknowledged=person)], now, at_ms)
+
+    acknowledged("", BEGAN_MS)
+    sheets.call("mail", message.name, BEGAN_MS)
+    sheets.answer(Answer("1", message.name, "ana", "link"), BEGAN_MS + 1)
+    acknowledged("ana", BEGAN_MS + 2)
+    acknowledged("", BEGAN_MS + DAY_MS)
+    sheets.call("command", message.name, BEGAN_MS + DAY_MS, "ana")
+    sheets.answer(Answer("2", message.name, "ana", "link"), BEGAN_MS + DAY_MS + 1)
+
+    found = sheets.find(message.name)
+    assert found is not None
+    assert [it.person for it in found.called] == ["", "ana", "ana", "ana"]
+    assert [called(it) for it in found.called[1:3]] == [
+        "ana answered by link",
+        "called ana by command",
+    ]
+
+
+# --- its address ------------------------------------------------------------------------------------
+
+
+def test_a_link_opens_its_message_and_no_other() -> None:
+    key = b"k" * 32
+    links = Links(PUBLIC + "/", lambda: key)
+    message = sheet().message
+
+    shown = links.of(message)
+    own = links.of(message, "ana@example.com")
+
+    assert shown.startswith(f"{PUBLIC}/{message.name}.")
+    link, own = shown.rpartition("/")[2], own.rpartition("/")[2]
+    assert (links.read(link, BEGAN_MS) or ("", ""))[:2] == (message.name, "")
+    assert (links.read(own, BEGAN_MS) or ("", ""))[:2] == (message.name, "ana@example.com")
+    late = links.read(own, BEGAN_MS + 8 * DAY_MS)
+    assert late is not None
+    assert (late.person, late.is_late) == ("", True)
+    for wrong in (
+        "",
+        ".",
+        "é",
+        link[:-1],
+        "cd" + link[2:],
+        f"{ALL}.{link[-32:]}",
+        own + "0" * 2_000,
+    ):
+        assert links.read(wrong, BEGAN_MS) is None
+    key = b"n" * 32
+    assert links.read(link, BEGAN_MS) is None
+
+
+def test_a_late_reminder_of_what_lasts_for_weeks_has_a_link_that_still_answers() -> None:
+    links = Links(PUBLIC, lambda: b"k" * 32)
+    message = sheet().message
+
+    for days in (0, 3, 10, 100):
+        now_ms = BEGAN_MS + days * DAY_MS + 1
+        link = links.of(message, "ana", now_ms).rpartition("/")[2]
+        opened = links.read(link, now_ms + 5 * DAY_MS)
+        assert opened is not None
+        assert opened.person == "ana"
+        # For hours it is the same, or each look would make another message of it.
+        assert links.of(message, "ana", now_ms + 3_600_000).endswith(link)
+
+
+@pytest.mark.parametrize(
+    ("public", "origin"),
+    [
+        ("https://Incidents.example.com:443/ic", "https://incidents.example.com"),
+        ("https://störung.example/ic", "https://xn--strung-xxa.example"),
+        ("https://incidents.example.com:8443", "https://incidents.example.com:8443"),
+        ("http://[::1]:4330", "http://[::1]:4330"),
+    ],
+)
+def test_an_address_is_ours_however_a_browser_writes_it(public: str, origin: str) -> None:
+    links, heard = Links(public, lambda: b"k" * 32), list[Answer]()
+    sheets = Sheets(lambda _: msgspec.json.encode(sheet()))
+    site = Site(public, links, sheets, heard.append, lambda: "f" * 32)
+    link = links.of(sheet().message, "ana", BEGAN_MS).rpartition("/")[2]
+    form = b"do=acknowledge&id=" + b"f" * 32
+
+    for theirs, status in ((origin, 303), ("https://evil.example", 403)):
+        asked = Asked("POST", link, origin=theirs, form=form)
+        assert site.respond(asked, BEGAN_MS, 1.0).status == status
+
+    assert [it.person for it in heard] == ["ana"]
+
+
+# --- with a real browser's requests -----------------------------------------------------------------
+
+
+@asynccontextmanager
+async def opened(folder: Path, *lines: str) -> AsyncGenerator[tuple[Rehearsal, str]]:
+    """A teller whose pages open, and where."""
+    async with rehearsal(folder, *LINES, *lines) as it:
+        pages = it.teller.pages
+        assert pages is not None
+        task = asyncio.create_task(pages.server.run())
+        try:
+            await until(lambda: pages.server.port > 0)
+            yield it, f"http://127.0.0.1:{pages.server.port}"
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+
+
+def fields(html: str) -> dict[str, str]:
+    found = re.search(r'name="id" value="(\w+)"', html)
+    assert found is not None
+    return {"id": found[1]}
+
+
+async def test_the_link_in_a_message_opens_its_page_until_long_after_its_end(
+    tmp_path: Path,
+) -> None:
+    async with opened(tmp_path, "webhook = true") as (it, here), aiohttp.ClientSession() as browser:
+        await it.play(3, trouble(), trouble(2, "orders"), users=Users("checkout", 400))
+        first = next(iter(it.office.webhook.events.values()))["data"]
+        assert first["url"].startswith(f"{PUBLIC}/")
+
+        # A proxy may take its path away, or leave it there.
+        for prefix in ("", "/ic", "/a/b"):
+            async with browser.get(here + prefix + first["url"].removeprefix(PUBLIC)) as answer:
+                html = await answer.text()
+                assert answer.status == 200
+                assert "payments crash" in html.lower()
+                assert "orders" not in html
+                assert "default-src 'none'" in answer.headers["Content-Security-Policy"]
+                assert "<form" not in html
+        await it.play(700)
+        it.journal.close()
+        it.start()
+        assert it.teller.pages is not None
+        task = asyncio.create_task(it.teller.pages.server.run())
+        await until(lambda: bool(it.teller.pages and it.teller.pages.server.port))
+        link = first["url"].rpartition("/")[2]
+        async with browser.get(f"http://127.0.0.1:{it.teller.pages.server.port}/{link}") as answer:
+            assert "the swarm did this" in await answer.text()
+        it.clock.now_ms += 40 * DAY_MS
+        async with browser.get(f"http://127.0.0.1:{it.teller.pages.server.port}/{link}") as answer:
+            assert (answer.status, "is gone" in await answer.text()) == (410, True)
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
+async def test_whoever_got_a_link_of_his_own_answers_by_it_and_nobody_in_his_place(
+    tmp_path: Path,
+) -> None:
+    lines = ('mail = "ana@example.com"',)
+    async with opened(tmp_path, *lines) as (it, here), aiohttp.ClientSession() as browser:
+        await it.play(3, trouble())
+        found = re.search(r"Its page: (\S+)", it.office.mail.mails[0].get_content())
+        assert found is not None
+        page, ours = (
+            here + found[1].removeprefix(PUBLIC),
+            {"Origin": "https://incidents.example.com"},
+        )
+        for method in ("HEAD", "GET", "GET"):
+            async with browser.request(method, page) as answer:
+                html = await answer.text()
+        it.teller.think()
+        assert [message.acknowledged for message in vars(it.teller)["_dispatcher"].messages] == [""]
+
+        look = {**fields(html), "do": "acknowledge"}
+        for headers in ({}, {"Origin": "https://evil.example"}, {"Origin": "null"}):
+            async with browser.post(page, data=look, headers=headers) as answer:
+                assert answer.status == 403
+        for wrong in ({}, {**look, "do": "approve"}, {**look, "do": "note"}, {**look, "id": "x y"}):
+            async with browser.post(page, data=wrong, headers=ours) as answer:
+                assert answer.status == 400
+        async with browser.post(page, data={"text": "x" * 5_000}, headers=ours) as answer:
+            assert answer.status == 413
+        async with browser.put(page, headers=ours) as answer:
+            assert answer.status == 405
+
+        for _ in range(2):  # A finger that taps twice.
+            async with browser.post(page, data=look, headers=ours, allow_redirects=False) as answer:
+                assert answer.status == 303
+                assert page.endswith("/" + answer.headers["Location"])
+        note = {**fields(html), "id": "n" * 32, "do": "note", "text": "<b>new</b> password"}
+        async with browser.post(page, data=note, headers=ours) as answer:
+            html = await answer.text()
+        assert "ana@example.com looks after it" in html
+        assert "&lt;b&gt;new&lt;/b&gt; password" in html
+        assert html.count("answered by link") == 1
+
+
+async def test_a_note_before_the_engine_s_first_word_stands_on_the_page(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, *LINES, "webhook = true") as it:
+        await it.play(3, trouble())
+        (name,) = it.journal.standing()
+        it.journal.close()
+        it.start()
+        it.teller.take(Answer("n1", name, "ana", "link", "the disk is on its way"))
+        await it.play(1, trouble())
+
+        assert it.teller.pages is not None
+        found = vars(it.teller.pages)["_sheets"].find(name)
+        assert [one.text for one in found.said] == ["ana: the disk is on its way"]
+
+
+async def test_strangers_learn_nothing_and_do_not_keep_others_out(tmp_path: Path) -> None:
+    async with opened(tmp_path, "webhook = true") as (it, here), aiohttp.ClientSession() as browser:
+        await it.play(3, trouble())
+        said = set()
+        for _ in range(40):
+            async with browser.get(f"{here}/wp-login.php") as answer:
+                said.add((answer.status, re.sub("<style>.*</style>", "", await answer.text())))
+        assert {status for status, _ in said} == {404, 429}
+        assert not any("ncident" in text or "payments" in text for _, text in said)
+        url = next(iter(it.office.webhook.events.values()))["data"]["url"]
+        async with browser.get(here + url.removeprefix(PUBLIC)) as answer:
+            assert answer.status == 200
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_who_says_nothing_holds_a_place_for_a_moment_only(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(server, "MOST_CONNECTIONS", 3)
+    monkeypatch.setattr(server, "LIVES_S", 2.0)
+    async with opened(tmp_path) as (_, here), aiohttp.ClientSession() as browser:
+        port = int(here.rpartition(":")[2])
+        silent = [await asyncio.open_connection("127.0.0.1", port) for _ in range(3)]
+        one_more = await asyncio.open_connection("127.0.0.1", port)
+        async with asyncio.timeout(1.5):
+            assert await one_more[0].read() == b""
+        for reader, _ in silent:
+            with suppress(ConnectionResetError):
+                assert await reader.read() == b""
+        async with browser.get(f"{here}/x") as answer:
+            assert answer.status == 404
+        for _, writer in (*silent, one_more):
+            writer.close()
+
+
+async def test_a_port_that_is_taken_is_told_and_stops_no_message(tmp_path: Path) -> None:
+    async with opened(tmp_path) as (_, here):
+        port = here.rpartition(":")[2]
+        (tmp_path / "other").mkdir()
+        lines = ("webhook = true", LINES[0], f'listen = "127.0.0.1:{port}"')
+        async with rehearsal(tmp_path / "other", *lines) as it:
+            assert it.teller.pages is not None
+            pages = it.teller.pages
+            task = asyncio.create_task(pages.server.run())
+            await until(lambda: bool(pages.server.why))
+            await it.play(3, trouble())
+            assert any("links in messages do not open" in one for one in it.said[-1].notices)
+            assert it.office.webhook.events
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+
+
+async def test_an_address_that_is_none_is_told_and_ends_no_teller(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, LINES[0], 'listen = ".0.0.1:4330"') as it:
+        assert it.teller.pages is not None
+        pages = it.teller.pages
+        task = asyncio.create_task(pages.server.run())
+        await until(lambda: bool(pages.server.why) or task.done())
+        assert not task.done()
+        assert pages.server.why.startswith(".0.0.1:4330: ")
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
+def test_a_link_by_command_needs_a_name_and_an_address(tmp_path: Path) -> None:
+    paths = RunPaths(tmp_path)
+    with pytest.raises(Malformed, match="public_url"):
+        personal_link(paths, "ana", BEGAN_MS)
+    write_orders(paths, Orders(Tell(public_url=PUBLIC)))
+    with pytest.raises(Malformed, match="whose it is"):
+        personal_link(paths, "\u200f ", BEGAN_MS)
+
+    link = personal_link(paths, "ana", BEGAN_MS + DAY_MS).rpartition("/")[2]
+
+    opened = Links(PUBLIC, paths.links_key.read_bytes).read(link, BEGAN_MS)
+    assert opened == (ALL, "ana", BEGAN_MS + DAY_MS, False)
+
+
+async def test_a_link_by_command_lists_what_is_open(tmp_path: Path) -> None:
+    async with opened(tmp_path, "webhook = true") as (it, here), aiohttp.ClientSession() as browser:
+        await it.play(3, trouble(), trouble(2, "orders"))
+        key = RunPaths(it.paths.root).links_key
+        assert key.stat().st_mode & 0o777 == 0o600
+        link = Links(PUBLIC, key.read_bytes).personal(ALL, "ana", BEGAN_MS + DAY_MS)
+        async with browser.get(here + link.removeprefix(PUBLIC)) as answer:
+            rows = re.findall(r'href="([^":]+)"', await answer.text())
+        assert len(rows) == 2
+        async with browser.get(f"{here}/{rows[1]}") as answer:
+            assert "I look after it" in await answer.text()
+        # Whoever has the key no more, has no link: it is made anew.
+        key.unlink()
+        async with browser.get(f"{here}/{rows[1]}") as answer:
+            assert answer.status == 404

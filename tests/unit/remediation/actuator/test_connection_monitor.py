@@ -1,0 +1,118 @@
+"""Who watches connections never ends the actuator, and tells nothing that was so once."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from engine.consensus.cluster.fleet_manifest import ServiceStatus, ToldStatus
+from engine.core.types import ServiceName
+from engine.remediation.actuator import connection_monitor as unanswered
+from engine.remediation.actuator.connection_monitor import Unanswered
+
+STATUS = ToldStatus((ServiceStatus(ServiceName("api"), True, None, process=4_711),))
+NAME = "обработчик".encode()[:15]
+"""As the kernel keeps it: cut within a letter."""
+
+
+@pytest.fixture
+def looking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Unanswered:
+    """It looks at one process, which a signal has stopped, on a machine without connections."""
+    (tmp_path / "4711").mkdir()
+    (tmp_path / "4711" / "stat").write_bytes(b"4711 (" + NAME + b") T 1 4711")
+    monkeypatch.setattr(unanswered, "_tcp", lambda _: ([], False))
+    monkeypatch.setattr(unanswered, "_unix", tuple)
+    return Unanswered(lambda: STATUS, tmp_path)
+
+
+def test_a_process_may_be_called_anything(looking: Unanswered) -> None:
+    looking.look()
+
+    assert looking.status.services[0].halted
+
+
+def test_who_goes_on_is_halted_no_more_before_the_next_look(
+    looking: Unanswered, tmp_path: Path
+) -> None:
+    looking.look()
+    (tmp_path / "4711" / "stat").write_bytes(b"4711 (api) S 1 4711")
+
+    assert not looking.status.services[0].halted
+
+
+@pytest.mark.parametrize("error", [TimeoutError("slow"), ValueError("strange")])
+async def test_what_the_kernel_does_not_tell_is_not_known_and_asked_again(
+    looking: Unanswered, monkeypatch: pytest.MonkeyPatch, error: Exception
+) -> None:
+    monkeypatch.setattr(unanswered, "LOOK_EVERY_S", 0.01)
+    monkeypatch.setattr(unanswered, "REST_TIMES", 0)
+    looking.look()
+    is_told = False
+
+    def tell(_: object) -> tuple[list[object], bool]:
+        if is_told:
+            return [], False
+        raise error
+
+    async def until_halted_is(wanted: bool) -> None:
+        while looking.status.services[0].halted is not wanted:  # noqa: ASYNC110 -- it looks in a thread
+            await asyncio.sleep(0.01)
+
+    monkeypatch.setattr(unanswered, "_tcp", tell)
+    async with asyncio.timeout(20):
+        task = asyncio.create_task(looking.run())
+        await until_halted_is(False)
+        is_told = True
+        await until_halted_is(True)
+    assert not task.done()
+    task.cancel()
+
+
+def test_a_dear_look_is_rare_and_that_is_said(
+    looking: Unanswered, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    spent_s = iter([0.0, 0.01, 1.0, 1.5, 2.0, 2.01])
+    monkeypatch.setattr("time.thread_time", lambda: next(spent_s))
+
+    looking.look()
+    assert looking.rest_s == unanswered.LOOK_EVERY_S
+    assert looking.status.partly == ""
+
+    looking.look()
+    assert looking.rest_s == pytest.approx(25), "2 % of a processor"
+    assert "looked at every 25 s only" in looking.status.partly
+
+    looking.look()
+    assert looking.status.partly == ""
+
+
+def test_connections_that_are_not_read_are_told_of(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(unanswered, "MAX_PARTS", 0)
+    looking = Unanswered(lambda: STATUS)
+
+    looking.look()
+
+    assert "not all of them read" in looking.status.partly
+
+
+def test_a_service_is_halted_when_all_who_do_its_work_are(
+    looking: Unanswered, tmp_path: Path
+) -> None:
+    def started(pid: int, state: str, *children: int) -> None:
+        (tmp_path / f"{pid}" / "task" / f"{pid}").mkdir(parents=True, exist_ok=True)
+        (tmp_path / f"{pid}" / "stat").write_text(f"{pid} (worker) {state} 1 {pid}")
+        below = " ".join(map(str, children))
+        (tmp_path / f"{pid}" / "task" / f"{pid}" / "children").write_text(below)
+
+    def is_halted() -> bool:
+        looking.look()
+        return looking.status.services[0].halted
+
+    started(4711, "T", 4712, 4713)
+    started(4712, "S")
+    started(4713, "T")
+    assert not is_halted(), "who looks after them is stopped, and one goes on working"
+
+    started(4711, "S", 4712, 4713)
+    started(4712, "T")
+    assert is_halted(), "a shell waits for workers that are stopped"

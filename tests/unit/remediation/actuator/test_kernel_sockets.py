@@ -1,0 +1,177 @@
+"""The kernel is asked for real: who has answered, who has not, and who has not even been taken."""
+
+import os
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import ServiceStatus, ToldStatus
+from engine.core.types import ServiceName
+from engine.remediation.actuator import connection_monitor as unanswered
+from engine.remediation.actuator import kernel_sockets
+from engine.remediation.actuator.kernel_sockets import Tcp
+from engine.telemetry.waiting_connections import LEAST_PARTS, MOST_PARTS, PART_MS, KeptWaiting
+
+WAITED_MS = 20
+
+
+@pytest.fixture
+def server() -> Iterator[socket.socket]:
+    with socket.create_server(("127.0.0.1", 0)) as listening:
+        yield listening
+
+
+def clients_of(server: socket.socket, stack: ExitStack) -> dict[int, str]:
+    """By port, how each client fared: answered, unanswered, not accepted, or silent himself."""
+    found = {}
+    for how in ("answered", "unanswered", "silent", "not accepted"):
+        client = stack.enter_context(socket.create_connection(server.getsockname()))
+        found[client.getsockname()[1]] = how
+        if how != "silent":
+            client.sendall(b"a question")
+        if how == "not accepted":
+            continue
+        accepted = stack.enter_context(server.accept()[0])
+        if how != "silent":
+            accepted.recv(100)
+        if how == "answered":
+            accepted.sendall(b"an answer")
+            client.recv(100)
+    return found
+
+
+def test_whoever_asked_last_waits_and_so_does_whom_nobody_has_taken(server: socket.socket) -> None:
+    with ExitStack() as stack:
+        clients_of(server, stack)
+        time.sleep(2 * WAITED_MS / 1_000)
+        at = [it for it in unanswered._tcp()[0] if it.port == server.getsockname()[1]]
+
+    waiting = [it for it in at if it.waited_ms >= WAITED_MS]
+    assert [it.listens for it in at].count(True) == 1
+    assert len(waiting) == 2
+
+
+def test_who_waits_is_counted_for_the_service_that_listens(
+    server: socket.socket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(kernel_sockets, "WAITS_MS", WAITED_MS)
+    status = ToldStatus((ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),))
+    looking = unanswered.Unanswered(lambda: status)
+    looking.look()
+    assert looking.status == status
+
+    with ExitStack() as stack:
+        clients_of(server, stack)
+        time.sleep(2 * WAITED_MS / 1_000)
+        looking.look()
+
+    (service,) = looking.status.services
+    assert service == replace(status.services[0], unanswered=service.unanswered)
+    assert service.unanswered >= 2
+
+
+def test_a_unix_socket_tells_how_many_nobody_has_taken(tmp_path: Path) -> None:
+    status = ToldStatus((ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),))
+    looking = unanswered.Unanswered(lambda: status)
+    with ExitStack() as stack:
+        listening = stack.enter_context(socket.socket(socket.AF_UNIX))
+        listening.bind(str(tmp_path / "api"))
+        listening.listen()
+        for _ in range(3):
+            client = stack.enter_context(socket.socket(socket.AF_UNIX))
+            client.connect(str(tmp_path / "api"))
+        looking.look()
+        assert looking.status.services[0].unanswered == 0, "they may have come a moment ago"
+        looking.look()
+
+    assert looking.status.services[0].unanswered == 3
+
+
+def test_who_speaks_first_is_waited_for_by_whom_he_has_not_taken(server: socket.socket) -> None:
+    status = ToldStatus((ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),))
+    looking = unanswered.Unanswered(lambda: status)
+    with ExitStack() as stack:
+        for _ in range(2):
+            stack.enter_context(socket.create_connection(server.getsockname()))
+        looking.look()
+        looking.look()
+
+    assert looking.status.services[0].unanswered == 2
+
+
+@pytest.mark.parametrize("speaks", [True, False])
+def test_who_waits_for_whom_is_known_by_both_ends(
+    server: socket.socket, monkeypatch: pytest.MonkeyPatch, *, speaks: bool
+) -> None:
+    monkeypatch.setattr(kernel_sockets, "WAITS_MS", WAITED_MS)
+    asks = "import socket, sys; c = socket.create_connection(('127.0.0.1', int(sys.argv[1])));"
+    asks += "c.sendall(b'?');" * speaks + "print(flush=True); c.recv(1)"
+    port = str(server.getsockname()[1])
+    with subprocess.Popen([sys.executable, "-c", asks, port], stdout=subprocess.PIPE) as client:
+        pids = {"store": os.getpid(), "app": client.pid}
+        status = ToldStatus(
+            tuple(ServiceStatus(ServiceName(it), True, None, process=pids[it]) for it in pids)
+        )
+        looking = unanswered.Unanswered(lambda: status)
+        try:
+            assert client.stdout is not None
+            client.stdout.readline()
+            time.sleep(2 * WAITED_MS / 1_000)
+            for _ in range(2):
+                looking.look()
+        finally:
+            client.kill()
+
+    # It is a child of this test, too, whose sockets are those of the store.
+    assert {it.name: it.waits_for for it in looking.status.services}[ServiceName("app")] == (
+        "store",
+    )
+
+
+def test_a_process_that_a_signal_has_stopped_is_told_of() -> None:
+    with subprocess.Popen(["sleep", "60"]) as process:
+        status = ToldStatus((ServiceStatus(ServiceName("api"), True, None, process=process.pid),))
+        looking = unanswered.Unanswered(lambda: status)
+        try:
+            looking.look()
+            assert not looking.status.services[0].halted
+            process.send_signal(signal.SIGSTOP)
+            os.waitpid(process.pid, os.WUNTRACED)
+            looking.look()
+            assert looking.status.services[0].halted
+        finally:
+            process.kill()
+
+
+def test_two_services_at_one_port_are_told_apart_by_their_address() -> None:
+    here, there = b"\0" * 15 + b"\1", b"\0" * 15 + b"\2"
+    sockets = [
+        Tcp(here, 80, 1, listens=True),
+        Tcp(kernel_sockets.ANYWHERE, 80, 2, listens=True),
+        Tcp(here, 80, 0, listens=False, waited_ms=9_000),
+        Tcp(there, 80, 9, listens=False, waited_ms=9_000),
+        Tcp(there, 80, 8, listens=False, waited_ms=100),
+        Tcp(here, 81, 7, listens=False, waited_ms=9_000),
+    ]
+
+    assert kernel_sockets.unanswered(sockets, {1: "web", 2: "api"}) == {"web": 1, "api": 1}
+
+
+def test_only_more_than_usual_is_news() -> None:
+    waiting = KeptWaiting()
+    for part in range(1, MOST_PARTS):
+        waiting.tell(part * PART_MS, 4)
+        assert waiting.is_unusual == (part <= LEAST_PARTS)
+
+    waiting.tell(MOST_PARTS * PART_MS, 9)
+    assert waiting.is_unusual
+    waiting.tell(MOST_PARTS * PART_MS + 1, 5)
+    assert not waiting.is_unusual

@@ -1,0 +1,244 @@
+"""Services of this machine: done once, whenever the actuator dies, and judged by what then lives."""
+
+import asyncio
+import os
+import signal
+from collections.abc import AsyncGenerator, Iterator
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+import pytest_asyncio
+from structlog.testing import capture_logs
+
+from engine.consensus.cluster.fleet_manifest import ServiceStatus
+from engine.core.clock import SystemClock
+from engine.core.interfaces import ActionKey
+from engine.core.lifecycle import State
+from engine.core.types import Generation, OutcomeKind, RestartService, ServiceName
+from engine.remediation.actuator.local_executor import LocalExecutor
+from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.orchestrators.status_parsing import look_from_supervisord
+from engine.remediation.resources.bindings import Command, LocalBinding, Supervisord
+from engine.remediation.resources.executor_store import Mark, Memory
+from engine.remediation.resources.reader import Reader
+from engine.remediation.resources.settling import Settling
+from engine.server.executors import ByService
+from tests.until import until
+
+NAME = ServiceName("legacy")
+KEY = ActionKey(bytes(32), 0)
+QUICK = Settling(stays_s=0.05, within_s=2.0, failed_s=0.2, look_every_s=0.01)
+CTL = """#!/bin/sh
+cd {folder} || exit 4
+case "$1" in
+status) kill -0 "$(cat pid)" 2>/dev/null || exit 3; {says} ;;
+restart)
+    echo >>restarts
+    {delay}
+    [ -s pid ] && kill "$(cat pid)"
+    sleep 600 &
+    echo $! >pid ;;
+esac
+"""
+
+
+@dataclass
+class Machine:
+    """A service with commands; the actuator on it can begin anew."""
+
+    folder: Path
+    memory: Memory
+    says: str = 'echo "pid $(cat pid)"'
+    delay: str = ""
+
+    def start(self) -> LocalExecutor:
+        """What an actuator makes when it starts."""
+        ctl = self.folder / "ctl"
+        ctl.write_text(CTL.format(folder=self.folder, says=self.says, delay=self.delay))
+        ctl.chmod(0o755)
+        self.binding = Command((str(ctl), "status"), (str(ctl), "restart"))
+        bindings: dict[str, LocalBinding] = {NAME: self.binding}
+        self.reader = Reader(bindings, self.memory, SystemClock())
+        return LocalExecutor(bindings, self.reader, self.memory, SystemClock(), QUICK)
+
+    async def status(self) -> ServiceStatus:
+        status = await self.reader.look(NAME)
+        assert status is not None
+        return status
+
+    async def restart(self) -> RestartService:
+        """The action that names the run which is live."""
+        generation = (await self.status()).generation
+        assert generation is not None
+        return RestartService(NAME, generation)
+
+    @property
+    def restarts(self) -> int:
+        """How often the command was run."""
+        path = self.folder / "restarts"
+        return len(path.read_text().splitlines()) if path.exists() else 0
+
+
+@pytest.fixture
+def memory(tmp_path: Path) -> Iterator[Memory]:
+    with closing(Memory(tmp_path / "hands.sqlite")) as memory:
+        yield memory
+
+
+@pytest_asyncio.fixture
+async def machine(tmp_path: Path, memory: Memory) -> AsyncGenerator[Machine]:
+    (tmp_path / "pid").touch()
+    yield Machine(tmp_path, memory)
+    if left := (tmp_path / "pid").read_text():
+        os.kill(int(left), signal.SIGKILL)
+
+
+async def test_a_key_is_done_once_also_by_an_actuator_that_began_anew(machine: Machine) -> None:
+    executor = machine.start()
+    action = await machine.restart()
+
+    first = await executor.perform(KEY, action)
+    again = await machine.start().perform(KEY, action)
+
+    assert first == again
+    assert (first.outcome, machine.restarts) == (OutcomeKind.DONE, 1)
+    assert first.generation == (await machine.status()).generation
+
+
+async def test_a_command_that_outlived_its_actuator_is_awaited_and_not_run_again(
+    machine: Machine,
+) -> None:
+    machine.delay = "sleep 0.5"
+    executor = machine.start()
+    action = await machine.restart()
+    first = asyncio.create_task(executor.perform(KEY, action))
+    await until(lambda: machine.restarts)
+    first.cancel()  # The actuator ends here, and the command goes on.
+
+    report = await machine.start().perform(KEY, action)
+
+    assert (report.outcome, machine.restarts) == (OutcomeKind.DONE, 1)
+
+
+async def test_what_was_begun_and_left_no_trace_is_unknown_and_not_repeated(
+    machine: Machine,
+) -> None:
+    executor = machine.start()
+    action = await machine.restart()
+    machine.memory.keep(KEY, Mark(action.generation, was_alive=False))
+
+    assert (await executor.perform(KEY, action)).outcome is OutcomeKind.UNKNOWN
+    assert (await machine.start().perform(KEY, action)).outcome is OutcomeKind.UNKNOWN
+    assert machine.restarts == 0
+
+
+async def test_a_changed_command_ends_what_was_approved(machine: Machine) -> None:
+    machine.start()
+    action = await machine.restart()
+    bindings: dict[str, LocalBinding] = {
+        NAME: Command(machine.binding.status, (*machine.binding.restart, "--wipe"))
+    }
+    reader = Reader(bindings, machine.memory, SystemClock())
+
+    report = await LocalExecutor(bindings, reader, machine.memory, SystemClock(), QUICK).perform(
+        KEY, action
+    )
+
+    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, "another run is live")
+    assert machine.restarts == 0
+
+
+async def test_a_command_that_fails_and_changes_nothing_has_not_done_it(machine: Machine) -> None:
+    machine.delay = "exit 7"
+    executor = machine.start()
+    action = await machine.restart()
+
+    report = await executor.perform(KEY, action)
+
+    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, "the command failed")
+    assert await executor.perform(KEY, action) == report
+    assert machine.restarts == 1
+
+
+async def test_where_all_runs_look_alike_exit_codes_decide_and_it_is_said_once(
+    machine: Machine,
+) -> None:
+    machine.says = "echo running"
+    executor = machine.start()
+    with capture_logs() as said:
+        for number in range(3):
+            key = ActionKey(bytes([number]) * 32, 0)
+            report = await executor.perform(key, await machine.restart())
+            assert report.outcome is OutcomeKind.DONE
+
+    assert machine.restarts == 3
+    assert [it["event"] for it in said].count("runs_look_alike") == 1
+
+
+async def test_a_release_that_ran_is_still_known_after_the_actuator_began_anew(
+    machine: Machine,
+) -> None:
+    machine.says = 'echo "pid $(cat pid)"; echo "release=1.4.1"'
+    await machine.start().perform(KEY, await machine.restart())
+    machine.says = machine.says.replace("1.4.1", "1.4.2")
+    machine.start()
+
+    changes = (await machine.status()).changes
+
+    assert [change.release for change in changes] == ["1.4.1", "1.4.2"]
+
+
+async def test_supervisord_may_be_told_again_what_it_was_perhaps_never_told(
+    memory: Memory,
+) -> None:
+    """Before the stop arrived, the run is still there: it is not done, and may be done."""
+
+    async def look(_binding: object) -> Look:
+        return Look(alive=True, run="7 5", pid=7, started_ms=5_000)
+
+    bindings: dict[str, LocalBinding] = {NAME: Supervisord("/run/supervisor.sock", "legacy")}
+    reader = Reader(bindings, memory, SystemClock(), look)
+    executor = LocalExecutor(bindings, reader, memory, SystemClock(), QUICK)
+    run = Generation(7, 5_000, "")
+    memory.keep(KEY, Mark(run, was_alive=True))
+
+    assert (await executor.observe(KEY, RestartService(NAME, run))).outcome is OutcomeKind.NOT_DONE
+    replaced = Generation(6, 4_000, "")
+    memory.keep(KEY, Mark(replaced, was_alive=True))
+    report = await executor.observe(KEY, RestartService(NAME, replaced))
+    assert (report.outcome, report.generation) == (OutcomeKind.DONE, run)
+
+
+async def test_a_service_without_a_resource_is_watched_only() -> None:
+    action = RestartService(NAME, Generation(7, 5_000, ""))
+
+    report = await ByService({}).perform(KEY, action)
+
+    assert report.outcome is OutcomeKind.NOT_DONE
+    assert "watched only" in report.reason
+
+
+async def test_what_somebody_stopped_on_purpose_is_told_as_his_doing(memory: Memory) -> None:
+    info: dict[str, object] = {"statename": "RUNNING", "pid": 7, "start": 5}
+
+    async def look(_: LocalBinding) -> Look:
+        return look_from_supervisord(info)
+
+    reader = Reader({NAME: Supervisord("/run/s.sock", "legacy")}, memory, SystemClock(), look)
+    await reader.look(NAME)
+    assert [it.alive for it in reader.status.services] == [True]
+
+    info |= {"statename": "STOPPED", "pid": 0}
+    stopped = await reader.look(NAME)
+    assert stopped is not None
+    assert stopped.life is not None
+    assert (stopped.alive, stopped.life.state) == (False, State.STOPPED)
+    assert reader.status.services == (stopped,)
+
+    info |= {"statename": "EXITED", "exitstatus": 1, "spawnerr": "Bad exit code 1"}
+    await reader.look(NAME)
+    (ended,) = reader.status.services
+    assert ended.life is not None
+    assert (ended.exit, ended.life.state) == ("code 1", State.DEAD)

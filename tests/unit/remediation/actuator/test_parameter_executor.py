@@ -1,0 +1,209 @@
+"""What an owner lets be turned, by real commands on a file: once for each order, read again, and back."""
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from engine.consensus.cluster.runtime_parameters import Dial
+from engine.core.clock import SystemClock
+from engine.core.interfaces import ActionKey
+from engine.core.types import Adjust, EndSession, Knob, OutcomeKind, ServiceName
+from engine.remediation.actuator.local_executor import LocalExecutor
+from engine.remediation.actuator.parameter_executor import Turner
+from engine.remediation.orchestrators.custom_parameters import OwnDial
+from engine.remediation.resources.bindings import Command, LocalBinding, turned_by
+from engine.remediation.resources.executor_store import Memory
+from engine.remediation.resources.reader import Reader
+from engine.server.executors import ByService
+from tests.until import until
+
+NAME = ServiceName("legacy")
+KEY, UNDO = ActionKey(bytes(32), 0), ActionKey(bytes(32), 0, undo=True)
+SHED = Adjust(NAME, Knob.ADMITTED, "1000", "150", lapses_s=60)
+CTL = """#!/bin/sh
+cd {folder} || exit 4
+case "$1" in
+status) echo "pid 1" ;;
+get) cat "$2" ;;
+set) echo "$2 $3" >>turned; {before}; echo "$3" >"$2" ;;
+esac
+"""
+
+
+class Machine:
+    """A service whose values are files; the actuator on it can begin anew."""
+
+    def __init__(self, folder: Path, memory: Memory) -> None:
+        self.folder = folder
+        self.memory = memory
+        self.before = ":"
+        for name, value in {"admitted": "1000", "settings": "monday"}.items():
+            (folder / name).write_text(value)
+
+    def start(self) -> ByService:
+        """What an actuator makes when it starts."""
+        ctl = self.folder / "ctl"
+        ctl.write_text(CTL.format(folder=self.folder, before=self.before))
+        ctl.chmod(0o755)
+        dials = tuple(
+            OwnDial(
+                knob,
+                (str(ctl), "get", knob),
+                (str(ctl), "set", knob, "{value}"),
+                values,
+                within_s=1.0,
+            )
+            for knob, values in ((Knob.ADMITTED, (1000, 150)), (Knob.SETTINGS, ()))
+        )
+        self.binding = Command((str(ctl), "status"), (str(ctl), "restart"), dial=dials)
+        bindings: dict[str, LocalBinding] = {NAME: self.binding}
+        clock = SystemClock()
+        self.reader = Reader(bindings, self.memory, clock)
+        self.turner = Turner(bindings, self.reader, self.memory, clock)
+        local = LocalExecutor(bindings, self.reader, self.memory, clock)
+        return ByService({NAME: local}, self.turner)
+
+    def value(self, name: str = "admitted") -> str:
+        return (self.folder / name).read_text().strip()
+
+    @property
+    def turned(self) -> list[str]:
+        """What the owner's command was run with, in order."""
+        path = self.folder / "turned"
+        return path.read_text().splitlines() if path.exists() else []
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Iterator[Machine]:
+    with closing(Memory(tmp_path / "hands.sqlite")) as memory:
+        yield Machine(tmp_path, memory)
+
+
+async def test_a_dial_is_told_turned_once_for_its_key_and_turned_back_by_the_undo(
+    machine: Machine,
+) -> None:
+    hands = machine.start()
+    reading = asyncio.create_task(machine.reader.run())
+    try:
+        await until(
+            lambda: machine.reader.status.services and machine.reader.status.services[0].dials
+        )
+        (status,) = machine.reader.status.services
+    finally:
+        reading.cancel()
+    assert status.dial(Knob.ADMITTED) == Dial(Knob.ADMITTED, "1000", ("150",))
+
+    done = await hands.perform(KEY, SHED)
+    again = await machine.start().perform(KEY, SHED)
+
+    assert done.outcome is OutcomeKind.DONE
+    assert (again, machine.value(), machine.turned) == (done, "150", ["admitted 150"])
+    assert turned_by(machine.binding, SHED) == f"{machine.folder}/ctl set admitted 150"
+
+    undo = Adjust(NAME, Knob.ADMITTED, "150", "1000")
+    assert (await hands.perform(UNDO, undo)).outcome is OutcomeKind.DONE
+    assert (machine.value(), machine.memory.lapses()) == ("1000", {})
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_what_was_turned_for_a_while_goes_back_also_by_an_actuator_that_began_anew(
+    machine: Machine,
+) -> None:
+    hands = machine.start()
+    await hands.perform(KEY, Adjust(NAME, Knob.ADMITTED, "1000", "150", lapses_s=1))
+    assert machine.value() == "150"
+
+    machine.start()
+    lapsing = asyncio.create_task(machine.turner.run())
+    try:
+        await until(lambda: not machine.memory.lapses())
+    finally:
+        lapsing.cancel()
+
+    assert machine.value() == "1000"
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_what_somebody_has_turned_since_is_left_to_him(machine: Machine) -> None:
+    hands = machine.start()
+    await hands.perform(KEY, Adjust(NAME, Knob.ADMITTED, "1000", "150", lapses_s=1))
+    (machine.folder / "admitted").write_text("500")
+    lapsing = asyncio.create_task(machine.turner.run())
+    try:
+        await until(lambda: not machine.memory.lapses())
+    finally:
+        lapsing.cancel()
+
+    late = await hands.perform(ActionKey(b"\1" * 32, 0), SHED)
+
+    assert (late.outcome, late.reason) == (OutcomeKind.NOT_DONE, "it was turned meanwhile")
+    assert (machine.value(), machine.turned) == ("500", ["admitted 150"])
+
+
+async def test_a_command_that_outlived_its_actuator_is_awaited_and_not_run_again(
+    machine: Machine,
+) -> None:
+    machine.before = "sleep 0.4"
+    first = asyncio.create_task(machine.start().perform(KEY, SHED))
+    await until(lambda: machine.turned)
+    first.cancel()  # The actuator ends here, and the command goes on.
+
+    report = await machine.start().perform(KEY, SHED)
+
+    assert (report.outcome, machine.turned) == (OutcomeKind.DONE, ["admitted 150"])
+
+
+@pytest.mark.parametrize(
+    ("before", "why"),
+    [
+        ("exit 7", "the command failed"),
+        ("exit 0", "it still stands where it did"),
+        ("sleep 9", "the command took too long"),
+    ],
+)
+async def test_a_command_that_turned_nothing_has_not_done_it(
+    machine: Machine, before: str, why: str
+) -> None:
+    machine.before = before
+    hands = machine.start()
+
+    report = await hands.perform(KEY, SHED)
+
+    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, why)
+    assert await hands.perform(KEY, SHED) == report
+    assert (len(machine.turned), machine.memory.lapses()) == (1, {})
+
+
+async def test_a_value_that_nobody_allowed_reaches_no_command(machine: Machine) -> None:
+    hands = machine.start()
+    for value in ("0", "--help", "150; reboot"):
+        report = await hands.perform(KEY, Adjust(NAME, Knob.ADMITTED, "1000", value, lapses_s=9))
+        assert report.reason == "it may not be turned to that"
+    no_dial = await hands.perform(KEY, Adjust(NAME, Knob.RETRIES, "3", "0"))
+    assert no_dial.reason == "this service has nothing of the kind that can be turned"
+    session = await hands.perform(KEY, EndSession(NAME, "7", 5_000))
+    assert session.reason == "there are no hands for this repair"
+    assert machine.turned == []
+
+
+async def test_settings_go_back_to_what_was_live_before_and_not_to_what_was_left(
+    machine: Machine,
+) -> None:
+    machine.start()
+    own = machine.binding.dial[1]
+    for value in ("monday", "tuesday"):
+        (machine.folder / "settings").write_text(value)
+        await machine.reader.dials.read(NAME, own)
+    hands = machine.start()
+    await machine.reader.dials.read(NAME, own)
+    (dial,) = machine.reader.dials.of(NAME)
+    assert (dial.now, dial.may_be, dial.since_ms > 0) == ("tuesday", ("monday",), True)
+
+    report = await hands.perform(KEY, Adjust(NAME, Knob.SETTINGS, "tuesday", "monday"))
+
+    (dial,) = machine.reader.dials.of(NAME)
+    assert (report.outcome, machine.value("settings")) == (OutcomeKind.DONE, "monday")
+    assert dial.may_be == ()

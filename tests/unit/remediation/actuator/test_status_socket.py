@@ -1,0 +1,100 @@
+"""The state is told to whoever asks: at once, whatever hangs, and nothing but the state."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus, ToldStatus
+from engine.core.clock import SystemClock
+from engine.core.types import ServiceName
+from engine.remediation.actuator import status_socket
+from engine.remediation.actuator.status_socket import serve_status_socket
+from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.remediation.resources.bindings import LocalBinding, Supervisord
+from engine.remediation.resources.executor_store import Memory
+from engine.remediation.resources.reader import Reader
+from engine.telemetry.adapters.local_status import LocalStatus, ask_status
+from engine.telemetry.samples import Missed, Observation, StatusSeen
+from engine.telemetry.source_register import SourceRegister
+from tests.until import until
+
+STATUS = FleetStatus((ServiceStatus(ServiceName("orders"), True, None),))
+
+
+async def test_an_agent_hears_the_status_and_notices_when_nobody_tells_it(tmp_path: Path) -> None:
+    folder = tmp_path.joinpath(*["deep" * 10] * 4)
+    folder.mkdir(parents=True)
+    seen: list[Observation] = []
+    asking = LocalStatus(folder / "status.sock", seen.append, SystemClock())
+
+    await asking.ask()
+    async with serve_status_socket(folder / "status.sock", lambda: STATUS):
+        await asking.ask()
+
+    missed, told = seen
+    assert isinstance(missed, Missed)
+    assert missed.source == "status"
+    assert isinstance(told, StatusSeen)
+    assert told.status == STATUS
+
+
+async def test_what_is_told_in_part_shows_at_its_source(tmp_path: Path) -> None:
+    sources = SourceRegister()
+    asking = LocalStatus(tmp_path / "status.sock", lambda _: None, SystemClock(), register=sources)
+    told = ToldStatus(STATUS.services, partly="connections are looked at every 30 s only")
+
+    async with serve_status_socket(tmp_path / "status.sock", lambda: told):
+        await asking.ask()
+
+    (source,) = sources.states(SystemClock().unix_ms())
+    assert (source.speaks, source.loses, source.why) == (True, True, told.partly)
+
+
+async def test_who_never_stops_talking_is_sent_away_and_keeps_nobody_waiting(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(status_socket, "PATIENCE_S", 0.3)
+    path = tmp_path / "status.sock"
+
+    async def talk() -> None:
+        _, writer = await asyncio.open_unix_connection(path)
+        try:
+            while True:
+                writer.write(b"restart " * 1_000)
+                await writer.drain()
+        finally:
+            writer.close()
+
+    async with serve_status_socket(path, lambda: STATUS):
+        talking = asyncio.create_task(talk())
+        assert await ask_status(path) == STATUS
+        with pytest.raises(ConnectionError):
+            await talking
+        assert await ask_status(path) == STATUS
+
+
+async def test_a_service_that_hangs_holds_up_no_other_and_is_not_called_dead(
+    tmp_path: Path,
+) -> None:
+    asked = {"hangs": 0, "silent": 0, "well": 0}
+
+    async def look(binding: LocalBinding) -> Look:
+        assert isinstance(binding, Supervisord)
+        asked[binding.program] += 1
+        if binding.program == "hangs":
+            await asyncio.Event().wait()
+        if binding.program == "silent":
+            raise Unreadable("nobody answers")
+        return Look(alive=True, run="7 5", pid=7, started_ms=5_000)
+
+    bindings = {name: Supervisord("/run/supervisor.sock", name) for name in asked}
+    reader = Reader(bindings, Memory(tmp_path / "hands.sqlite"), SystemClock(), look)
+    running = asyncio.create_task(reader.run())
+
+    await until(lambda: reader.status.services)
+    assert [it.name for it in reader.status.services] == ["well"]
+    for _ in range(100):
+        assert reader.status.services
+    assert asked == {"hangs": 1, "silent": 1, "well": 1}
+    running.cancel()

@@ -1,0 +1,43 @@
+"""What a real cluster told while one thing in it was broken, and while all was well."""
+
+import json
+
+import pytest
+
+from engine.consensus.cluster.findings import Complaint, remedy_in
+from engine.remediation.orchestrators.kubernetes.diagnose.findings import complaints_in
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import things_in
+from engine.remediation.orchestrators.kubernetes.state import unix_ms
+from tests.broken_clusters.snapshots import HERE, Snapshot, read
+from tests.reported_clusters.objects import Report
+from tests.unit.remediation.kubernetes.test_reported_clusters import as_read, first_named
+
+MISSED = {"budget", "store-wavers"}
+"""One keeps nothing from working; the other is a database that was ready again at that moment."""
+BROKEN = [
+    it
+    for part in ("pods", "places")
+    for it in read(HERE / f"{part}.json.xz")
+    if it.name not in MISSED
+]
+"""Recorded once the rules were written; three of them have changed since."""
+
+
+def complaints(snapshot: Snapshot) -> dict[str, tuple[Complaint, ...]]:
+    things = things_in([json.dumps({"items": [*as_read(snapshot.items)]})])
+    assert not things.dropped
+    fleet = {it.title: it.title for it in things.workloads if it.kind != "ReplicaSet"}
+    return complaints_in(things, fleet, unix_ms(snapshot.at))
+
+
+@pytest.mark.parametrize("it", BROKEN, ids=lambda it: it.name)
+def test_what_was_broken_is_named_first_with_the_command_to_type(it: Snapshot) -> None:
+    found = first_named(Report(it.name, it.at_fault, it.items), unix_ms(it.at))
+    assert found.startswith(tuple(f"{one} " for one in it.at_fault))
+    assert "kubectl " in remedy_in(found)
+
+
+def test_a_cluster_that_is_well_has_no_complaint_whoever_works_on_it() -> None:
+    found = {it.name: complaints(it) for it in read(HERE / "healthy.json.xz")}
+    assert len(found) >= 50
+    assert not {name: told for name, told in found.items() if told}

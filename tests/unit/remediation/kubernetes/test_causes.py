@@ -1,0 +1,218 @@
+"""What is behind pods that do not work and say nothing of why, and who is innocent."""
+
+import json
+from typing import Any
+
+from engine.remediation.orchestrators.kubernetes.diagnose.findings import complaints_in
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import things_in
+from tests.reported_clusters.objects import (
+    Thing,
+    container,
+    node,
+    other,
+    pod,
+    said,
+    service,
+    unplaced,
+    workload,
+)
+from tests.reported_clusters.parts.changes import marked
+from tests.reported_clusters.parts.nodes import LOST
+from tests.reported_clusters.parts.pods import crashes
+from tests.unit.remediation.kubernetes.test_complaints import NOW_MS, blamed, told
+
+WORKS = pod(container())
+NO_NODES = "0/3 nodes are available: "
+
+
+def first_of(title: str, *parts: list[dict[str, Any]]) -> str:
+    things = things_in([json.dumps({"items": [it for part in parts for it in part]})])
+    return complaints_in(things, {title: "it"}, NOW_MS)["it"][0].thing
+
+
+def with_spec(made: dict[str, Any], **spec: Any) -> dict[str, Any]:
+    return made | {"spec": made["spec"] | spec}
+
+
+def acting(account: str) -> list[dict[str, Any]]:
+    return workload("orders", with_spec(crashes(), serviceAccountName=account))
+
+
+def binding(role: str, account: str) -> list[dict[str, Any]]:
+    subject = {"kind": "ServiceAccount", "name": account, "namespace": "shop"}
+    return other(
+        "RoleBinding", "orders", roleRef={"kind": "Role", "name": role}, subjects=[subject]
+    )
+
+
+def test_a_lost_node_is_why_the_others_have_too_little_room() -> None:
+    waiting = workload(
+        "orders", unplaced(f"{NO_NODES}1 node(s) were unschedulable, 2 Insufficient cpu.")
+    )
+    assert blamed(waiting, node("node-a"), node("node-b")) == "Nodes"
+    lost = node("node-b", **LOST)
+    unreachable = "1 node(s) had untolerated taint {node.kubernetes.io/unreachable: }"
+    waiting = workload("orders", unplaced(f"{NO_NODES}{unreachable}, 2 Insufficient cpu."))
+    assert blamed(waiting, node("node-a"), lost) == "Node node-b"
+
+
+def test_a_taint_of_the_only_node_is_the_nodes_fault() -> None:
+    waiting = workload(
+        "orders", unplaced("0/1 nodes are available: 1 node(s) had untolerated taint {own: x}.")
+    )
+    assert blamed(waiting, node("node-a")) == "Node node-a"
+    assert blamed(waiting, node("node-a"), node("node-b")) == "Deployment orders"
+
+
+def test_a_webhook_is_known_by_the_name_that_the_cluster_says() -> None:
+    why = 'Internal error occurred: failed calling webhook "rules.io": Post "https://10.0.0.1/": refused'
+    refused = workload("orders", events=(said("FailedCreate", why),))
+    hooks = (
+        other("MutatingWebhookConfiguration", "mesh", webhooks=[{"name": "mesh.io"}]),
+        other("ValidatingWebhookConfiguration", "rules", webhooks=[{"name": "rules.io"}]),
+    )
+    assert blamed(refused, *hooks) == "ValidatingWebhookConfiguration rules"
+    assert blamed(refused) == "Deployment orders"
+
+
+def test_a_program_without_rights_is_explained_by_its_binding_or_its_role() -> None:
+    lists = other("Role", "lists", rules=[{"verbs": ["get", "list"]}])
+    follows = other("Role", "follows", rules=[{"verbs": ["get", "list", "watch"]}])
+    assert blamed(acting("orders"), lists, binding("lists", "orders")) == "Role lists"
+    assert blamed(acting("orders"), follows, binding("follows", "orders")) == "Deployment orders"
+    assert blamed(acting("orders"), follows, binding("none", "orders")) == "RoleBinding orders"
+    assert blamed(acting("orders"), follows, binding("follows", "mail")) == "RoleBinding orders"
+    assert blamed(acting("default"), follows, binding("follows", "mail")) == "Deployment orders"
+
+
+def test_a_job_whose_helper_runs_on_never_ends_and_a_cronjob_answers_for_its_runs() -> None:
+    goes_on = workload("nightly", pod(container(ended=(0, "Completed")), container()), kind="Job")
+    assert first_of("Job nightly", goes_on) == "Job nightly"
+    made = marked(goes_on, ownerReferences=[{"kind": "CronJob", "uid": "CronJob/every"}])
+    assert first_of("Job nightly", made, other("CronJob", "every")) == "CronJob every"
+
+
+def test_a_webhook_whose_service_is_well_is_at_fault_itself() -> None:
+    why = (
+        'Internal error occurred: failed calling webhook "rules.io": Post "https://rules.shop.svc:443/": '
+        "x509: certificate signed by unknown authority"
+    )
+    refused = workload("orders", events=(said("FailedCreate", why),))
+    hook = {"name": "rules.io", "clientConfig": {"service": {"name": "rules"}}}
+    behind = (workload("rules", WORKS), service("rules", {"app": "rules"}, 1))
+    rules = other("ValidatingWebhookConfiguration", "rules", webhooks=[hook])
+    assert blamed(refused, *behind, rules) == "ValidatingWebhookConfiguration rules"
+
+
+def test_nodes_that_all_take_only_some_pods_are_at_fault() -> None:
+    waiting = workload(
+        "orders", unplaced("0/2 nodes are available: 2 node(s) had untolerated taint {own: }.")
+    )
+    taint = {"taints": [{"key": "own", "effect": "NoSchedule"}]}
+    nodes = other("Node", "node-a", spec=taint), other("Node", "node-b", spec=taint)
+    assert blamed(waiting, *nodes) == "Node node-a"
+    assert blamed(waiting, nodes[0], node("node-b")) == "Deployment orders"
+
+
+def test_kinds_that_nobody_here_knows_may_look_like_anything() -> None:
+    ends = workload("orders", crashes())
+    for fields in (
+        {"spec": "all", "status": 3},
+        {"spec": {"target": 3, "selector": "x", "claimRef": "y"}, "status": {"conditions": "none"}},
+        {"status": {"conditions": ["Ready"], "loadBalancer": "soon"}, "webhooks": []},
+        {"spec": {"service": "orders", "backendRefs": {"name": 3}, "secretName": None}},
+    ):
+        assert blamed(ends, other("Strange", "orders", **fields)) == "Deployment orders"
+        assert not told(workload("orders", WORKS), other("Strange", "orders", **fields))
+
+
+def test_a_refusal_is_over_once_its_pod_was_made() -> None:
+    refused = said("FailedCreate", 'serviceaccount "orders" not found', 9)
+    waiting = unplaced("0/2 nodes are available: 2 node(s) didn't match node selector.")
+    waiting["metadata"]["creationTimestamp"] = "2026-12-20T07:05:30Z"
+    assert blamed(workload("orders", waiting, events=(refused,))) == "Deployment orders"
+    assert blamed(workload("orders", events=(refused,))) == "ServiceAccount orders"
+
+
+def test_a_store_that_fails_its_probe_now_and_again_is_why_its_callers_end() -> None:
+    wavers = pod(container(), events=(said("Unhealthy", "Readiness probe failed: full", 48),))
+    ends = workload("orders", pod(container("CrashLoopBackOff", restarts=4, last=(1, "Error"))))
+    ends[0]["spec"]["template"]["spec"]["containers"][0]["env"] = [
+        {"name": "DB", "value": "rows:3306"}
+    ]
+    store = (*workload("rows", wavers, kind="StatefulSet"), *service("rows", {"app": "rows"}))
+    assert blamed(ends, [*store]) == "StatefulSet rows"
+    steady = (
+        *workload("rows", pod(container()), kind="StatefulSet"),
+        *service("rows", {"app": "rows"}),
+    )
+    assert blamed(ends, [*steady]) == "Deployment orders"
+
+
+def test_a_policy_is_said_of_nobody_whom_it_is_not_about() -> None:
+    closes = other(
+        "NetworkPolicy",
+        "mail-closed",
+        spec={"podSelector": {"matchLabels": {"app": "mail"}}, "policyTypes": ["Ingress"]},
+    )
+    found = told(
+        *(workload("orders", pod(container())), service("orders", {"app": "orders"})),
+        *(workload("mail", pod(container())), service("mail", {"app": "mail"}), closes),
+    )
+    assert {name: it.thing for name, (it,) in found.items()} == {
+        "mail": "NetworkPolicy mail-closed"
+    }
+
+
+def test_a_role_that_may_not_be_read_is_not_missing() -> None:
+    ends = workload("orders", pod(container("CrashLoopBackOff", restarts=4, last=(1, "Error"))))
+    ends[0]["spec"]["template"]["spec"]["serviceAccountName"] = "orders"
+    subjects = [{"kind": "ServiceAccount", "name": "orders"}]
+    role = {"kind": "ClusterRole", "name": "view"}
+    bound = other("RoleBinding", "orders", roleRef=role, subjects=subjects)
+    assert blamed(ends, bound, other("Role", "mail", rules=[])) == "Deployment orders"
+    assert blamed(ends, bound, other("ClusterRole", "edit", rules=[])) == "RoleBinding orders"
+
+
+def test_a_policy_finds_its_pods_by_expressions_too() -> None:
+    ends = workload("orders", pod(container("CrashLoopBackOff", restarts=4, last=(1, "Error"))))
+    ends[0]["spec"]["template"]["spec"]["containers"][0]["env"] = [
+        {"name": "A", "value": "rows:80"}
+    ]
+    rows = [*workload("rows", pod(container())), *service("rows", {"app": "rows"})]
+
+    def closing(*names: str) -> list[Thing]:
+        among = {"key": "app", "operator": "In", "values": list(names)}
+        selector = {"matchExpressions": [among]}
+        return other(
+            "NetworkPolicy", "still", spec={"podSelector": selector, "policyTypes": ["Egress"]}
+        )
+
+    assert blamed(ends, rows, closing("mail")) == "Deployment orders"
+    assert blamed(ends, rows, closing("mail", "orders")) == "NetworkPolicy still"
+
+
+def test_a_port_that_nobody_declares_may_be_there_all_the_same() -> None:
+    leads = service("orders", {"app": "orders"})
+    leads[0]["spec"]["ports"] = [{"port": 80, "targetPort": 8080}]
+
+    def having(*ports: Thing) -> dict[str, object]:
+        works = pod(container())
+        works["spec"]["containers"] = [{"name": "app", "ports": list(ports)}]
+        return dict(told(workload("orders", works), leads))
+
+    assert not having()
+    assert not having({"name": "metrics", "containerPort": 9090})
+    assert not having({"name": "http", "containerPort": 8080})
+    assert having({"name": "http", "containerPort": 9000})
+
+
+def test_what_goes_on_as_a_series_is_told_each_half_hour() -> None:
+    why = 'create Pod rows-0 failed error: pods "rows-0" is forbidden: exceeded quota: few'
+    rows = workload("orders", kind="StatefulSet", events=(said("FailedCreate", why),))
+    for it in rows:
+        if it["kind"] == "Event":
+            it["series"] = {"count": 9, "lastObservedTime": it["lastTimestamp"]}
+    things = things_in([json.dumps({"items": rows})])
+    found = complaints_in(things, {"StatefulSet orders": "orders"}, NOW_MS + 1_200_000)
+    assert found["orders"][0].thing == "ResourceQuota few"

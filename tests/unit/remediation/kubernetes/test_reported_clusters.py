@@ -1,0 +1,81 @@
+"""Objects at fault in clusters that people have reported: how often diagnosis names the right one first."""
+
+import json
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any
+
+from engine.analysis.diagnosis.calls import Graph, troubles
+from engine.analysis.diagnosis.evidence import Ground
+from engine.analysis.diagnosis.facts import Fact, fact_reasons
+from engine.analysis.diagnosis.ranking import ranked
+from engine.remediation.orchestrators.kubernetes.diagnose.findings import complaints_in
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import things_in
+from engine.remediation.orchestrators.kubernetes.read import AROUND
+from tests.reported_clusters.all_reports import JUDGES, SEEN
+from tests.reported_clusters.objects import Report
+
+UNSEEN = 50
+"""Right answers in the reports that judge, when nobody who wrote the rules had seen them."""
+LEAST_SEEN = 390
+"""Right answers in those that the rules were written with: of some, nothing in the objects tells who is at fault."""
+PAGE = Path(__file__).parents[4] / "docs" / "measurements.md"
+NOW_MS = 1_797_750_360_000
+"""A minute after the last event."""
+
+
+def _asked_for() -> dict[str, bool]:
+    """Each kind, as its address has it, with whether it is told when somebody changed such an object."""
+    asked = {it: "--show-managed-fields" in flags for it, *flags in AROUND.values()}
+    kinds = {kind.partition(".")[0]: told for it, told in asked.items() for kind in it.split(",")}
+    # Workloads that are bound are asked for by each look, which leaves that out.
+    return kinds | dict.fromkeys(("pods", "statefulsets", "daemonsets"), False)
+
+
+ASKED_FOR = _asked_for()
+
+
+def as_read(things: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
+    """What the product gets to know of a cluster in which pods fail."""
+    for it in things:
+        one = it["kind"].lower()
+        kind = next(
+            (many for many in (f"{one}s", f"{one}es", f"{one[:-1]}ies") if many in ASKED_FOR), ""
+        )
+        if kind and ASKED_FOR[kind]:
+            yield it
+        elif kind:
+            left = {key: value for key, value in it["metadata"].items() if key != "managedFields"}
+            yield {**it, "metadata": left}
+
+
+def first_named(report: Report, now_ms: int = NOW_MS) -> str:
+    """What the ranking says of the service that it suspects most; nothing where none could be watched."""
+    things = things_in([json.dumps({"kind": "List", "items": [*as_read(report.things)]})])
+    assert not things.dropped, report.link
+    fleet = {it.title: it.metadata.name for it in things.workloads if it.kind != "ReplicaSet"}
+    told = complaints_in(things, fleet, now_ms)
+    names = list(fleet.values())
+    facts = {name: Fact(name, complaints=told.get(name, ())) for name in names}
+    graph = Graph({name: frozenset({name}) for name in names}, {})
+    reasons = fact_reasons(facts, troubles(names, {}, now_ms), graph)
+    suspects = ranked(names, reasons, {}, None).suspects
+    words = (
+        (it.signal for it in suspects[0].reasons if it.ground is Ground.EVENTS) if suspects else ()
+    )
+    return next(iter(words), "")
+
+
+def is_right(report: Report) -> bool:
+    return first_named(report).startswith(tuple(f"{it} " for it in report.at_fault))
+
+
+def test_what_the_rules_were_written_with_is_named_first() -> None:
+    assert sum(map(is_right, SEEN)) >= LEAST_SEEN
+
+
+def test_what_they_had_never_seen_is_named_as_often_as_the_documentation_says() -> None:
+    row = f"| {len(JUDGES)} from such reports, which nobody had seen who wrote the rules |"
+    right = sum(map(is_right, JUDGES))
+    assert f"{row} {right} | {UNSEEN} |" in PAGE.read_text()
+    assert right >= UNSEEN

@@ -1,0 +1,24 @@
+"""Services of herd: restart."""
+
+from engine.core.types import Action, RestartService
+from engine.remediation.orchestrators import tools
+from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.herd.binding import Herd
+
+__all__ = ["change"]
+
+RESTART_WITHIN_S = 30.0
+
+
+async def change(binding: Herd, action: Action, effect: Effect) -> str:
+    """Carry ``action`` out; why that failed, empty when it did not.
+
+    Raises:
+        Refused: it knows no releases.
+        Unreadable: herd does not answer.
+    """
+    if not isinstance(action, RestartService):
+        raise tools.Refused("herd knows no releases")
+    effect.begin()
+    argv = binding.argv("restart", binding.service)
+    return (await tools.run(argv, RESTART_WITHIN_S, effect.begun)).why

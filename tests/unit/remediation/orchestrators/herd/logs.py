@@ -1,0 +1,15 @@
+"""The logs of herd's services (pure)."""
+
+from collections.abc import Callable, Sequence
+
+from engine.remediation.orchestrators.herd.binding import Herd
+
+__all__ = ["follow"]
+
+
+def follow(
+    binding: Herd, _speaks: Callable[[], str] | None = None
+) -> tuple[str, Callable[[int], Sequence[str]]]:
+    """One process for each service."""
+    name = f"of herd's {binding.service}"
+    return name, lambda since_s: binding.argv("logs", binding.service, str(since_s))

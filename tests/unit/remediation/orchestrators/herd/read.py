@@ -1,0 +1,34 @@
+"""Services of herd: the state of each by a question of its own."""
+
+import json
+import shlex
+
+from engine.remediation.orchestrators import tools
+from engine.remediation.orchestrators.herd.binding import Herd
+from engine.remediation.orchestrators.observed_state import Look, Unreadable
+
+__all__ = ["look"]
+
+
+async def look(binding: Herd) -> Look:
+    """What herd says of the service now.
+
+    Raises:
+        Unreadable: it does not answer, or does not know the service.
+    """
+    argv = binding.argv("list")
+    listed = json.loads(await tools.ask(argv, mend=shlex.join(argv)))
+    it = next((it for it in listed["services"] if it["name"] == binding.service), None)
+    if it is None:
+        raise Unreadable(f"herd has no service {binding.service!r}", shlex.join(argv))
+    run = f"{it['pid']} {it['started_ms']}" if it["pid"] else ""
+    if it["state"] == "running":
+        return Look(True, run, it["pid"], it["started_ms"])
+    return Look(
+        False,
+        run,
+        started_ms=it["started_ms"],
+        exit=f"signal {-it['code']}" if it["code"] < 0 else f"code {it['code']}",
+        on_purpose=it["state"] == "stopped",
+        ended_ms=it["ended_ms"],
+    )

@@ -1,0 +1,108 @@
+"""Where people reach what a cluster runs: by its Ingresses, its load balancers, or only within it."""
+
+from typing import Any
+
+import pytest
+
+from engine.remediation.orchestrators.discovered import Way
+from engine.remediation.orchestrators.discovery_options import Context
+from engine.remediation.orchestrators.kubernetes.inventory import services
+
+CONTEXT = Context("prod", "shop", "k8s.example.com", "me")
+Thing = dict[str, Any]
+
+
+def deployment(name: str = "web", **container: Any) -> Thing:
+    pod = {"containers": [{"image": name, **container}]}
+    template = {"metadata": {"labels": {"app": name}}, "spec": pod}
+    metadata = {"name": name, "namespace": "shop"}
+    return {"kind": "Deployment", "metadata": metadata, "spec": {"template": template}}
+
+
+def service(*ports: Thing, name: str = "web", balancer: str = "") -> Thing:
+    spec = {"selector": {"app": name}, "ports": ports or ({"port": 80},)}
+    status = {"loadBalancer": {"ingress": [{"ip": balancer}]} if balancer else {}}
+    metadata = {"name": name, "namespace": "shop"}
+    return {"kind": "Service", "metadata": metadata, "spec": spec, "status": status}
+
+
+def ingress(host: str, *paths: str, to: str = "web", **more: Any) -> Thing:
+    backend = {"service": {"name": to, "port": {"number": 80}}}
+    rule = {"host": host, "http": {"paths": [{"path": it, "backend": backend} for it in paths]}}
+    metadata = {"name": "i", "namespace": "shop"}
+    status = {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}
+    return {
+        "kind": "Ingress",
+        "metadata": metadata,
+        "spec": {"rules": [rule], **more},
+        "status": status,
+    }
+
+
+def found(*items: Thing) -> list[tuple[str, Way, str]]:
+    (it,) = services({"items": items}, CONTEXT)
+    return [(address.url, address.way, address.host) for address in it.addresses]
+
+
+WITHIN = ("http://web.shop.svc/", Way.WITHIN, "")
+
+
+def test_an_ingress_comes_before_a_load_balancer_and_both_before_the_service() -> None:
+    balanced = service(balancer="192.0.2.2")
+
+    assert found(deployment(), balanced, ingress("shop.example", "/")) == [
+        ("http://shop.example/", Way.INGRESS, ""),
+        # By its address too, for a machine that does not know the name.
+        ("http://192.0.2.1/", Way.INGRESS, "shop.example"),
+        ("http://192.0.2.2/", Way.BALANCER, ""),
+        WITHIN,
+    ]
+    assert found(deployment(), service()) == [WITHIN]
+    assert found(deployment()) == []
+
+
+@pytest.mark.parametrize(
+    ("way", "url"),
+    [
+        (ingress("shop.example", "/", tls=[{"hosts": ["shop.example"]}]), "https://shop.example/"),
+        (ingress("shop.example", "/shop/cart", "/shop"), "http://shop.example/shop"),
+        (ingress("shop.example", "/shop(/|$)(.*)"), "http://shop.example/shop"),
+        (ingress("", defaultBackend={"service": {"name": "web"}}), "http://192.0.2.1/"),
+        (ingress("*.example", "/"), WITHIN[0]),
+        (ingress("shop.example", "/", to="other"), WITHIN[0]),
+    ],
+)
+def test_an_ingress_says_by_which_name_and_path(way: Thing, url: str) -> None:
+    assert found(deployment(), service(), way)[0][0] == url
+
+
+def test_the_page_of_a_probe_is_known_to_answer() -> None:
+    probed = deployment(
+        ports=[{"name": "web", "containerPort": 3333}],
+        readinessProbe={"httpGet": {"port": "web", "path": "/healthz"}},
+    )
+    front = service({"port": 9999, "targetPort": 3333})
+
+    assert found(probed, front) == [("http://web.shop.svc:9999/healthz", Way.WITHIN, "")]
+    urls = [it[0] for it in found(probed, front, ingress("api.example", "/"))]
+    assert urls.index("http://api.example/") < urls.index("http://api.example/healthz")
+    # An address may hold a secret.
+    secret = deployment(readinessProbe={"httpGet": {"port": 80, "path": "/well/8c1f02"}})
+    assert found(secret, service()) == [WITHIN]
+
+
+def test_what_does_not_speak_http_by_its_owners_word_is_no_address() -> None:
+    ports = [{"port": 9090, "name": "http-metrics"}, {"port": 50051, "name": "grpc"}]
+
+    assert found(deployment(), service(*ports, {"port": 5671})) == []
+    assert found(deployment(), service({"port": 53, "protocol": "UDP"})) == []
+    assert found(deployment(), service({"port": 7777, "name": "http"})) == [
+        ("http://web.shop.svc:7777/", Way.WITHIN, "")
+    ]
+
+
+def test_jobs_are_asked_by_nobody() -> None:
+    spec = {"jobTemplate": {"spec": deployment()["spec"]}}
+    nightly = {"kind": "CronJob", "metadata": {"name": "n", "namespace": "shop"}, "spec": spec}
+
+    assert found(nightly, service()) == []

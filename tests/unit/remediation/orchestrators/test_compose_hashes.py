@@ -1,0 +1,144 @@
+"""Compose's own hashes, out of what ``docker compose config`` prints."""
+
+import json
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.docker import releases
+from engine.remediation.orchestrators.docker.hashes import hashes_of
+from engine.remediation.orchestrators.docker.pins import changed_services
+from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.resources.bindings import Compose
+from tests.unit.remediation.resources.test_compose_pins import of_service
+
+SERVICE: dict[str, Any] = {
+    "profiles": ["sometimes"],
+    "annotations": {"note": "x"},
+    "build": {"context": "/srv"},
+    "cap_add": ["NET_ADMIN"],
+    "command": ["nginx", "-g", "daemon off;"],
+    "deploy": {"replicas": 3, "resources": {}, "placement": {}},
+    "entrypoint": None,
+    "environment": {"A": "1", "B": None},
+    "extra_hosts": ["alpha=10.0.0.1"],
+    "healthcheck": {"test": ["CMD", "true"]},
+    "image": "nginx:latest",
+    "labels": {"com.example": "v"},
+    "networks": {"default": None},
+    "ports": [{"target": 80, "published": "8080", "protocol": "tcp"}],
+    "restart": "always",
+    "stdin_open": True,
+    "tty": True,
+    "user": "nobody",
+    "volumes": [{"type": "volume", "source": "data", "target": "/data"}],
+}
+HASH = "75bc312132c71fac4971d123202631b6978ac9d796336621af744d46611b42a2"
+"""Compose's own tests expect this one for this service (``TestHashGoldenValues``)."""
+LABEL = "com.docker.compose.config-hash"
+
+
+def test_a_service_has_the_hash_that_compose_gives_it() -> None:
+    assert HASH in hashes_of(SERVICE, {})
+    assert HASH not in hashes_of({**SERVICE, "environment": {"A": "2", "B": None}}, {})
+
+
+@pytest.mark.parametrize(
+    ("files", "made"),
+    [
+        ({"environment": {"FROM_FILE": "a$b<c"}}, {"environment": {"FROM_FILE": "a$b<c"}}),
+        ({"network_mode": "service:db"}, {"network_mode": f"container:{'a' * 64}"}),
+        ({"volumes_from": ["db:ro"]}, {"volumes_from": ["a" * 64]}),
+        ({"profiles": ["debug"]}, {}),
+    ],
+)
+def test_what_up_looks_up_by_itself_is_no_change_of_its_owners(
+    files: dict[str, Any], made: dict[str, Any]
+) -> None:
+    live = next(iter(hashes_of({"image": "api", **made}, {})))
+    containers = [of_service("api", **{LABEL: live}), of_service("db", **{LABEL: "old"})]
+
+    def changed(service: dict[str, Any]) -> list[str]:
+        config = json.dumps({"services": {"api": service, "db": {}}}).replace("$", "$$")
+        return changed_services("api other\ndb old\n", ["api", "db"], containers, config)
+
+    assert changed({"image": "api", **files}) == []
+    assert changed({"image": "api", **files, "user": "root"}) == ["api"]
+
+
+DOCKER = r"""#!{python}
+import json, sys
+from pathlib import Path
+here, words = Path(__file__).parent, sys.argv[1:]
+container = json.loads((here / "container.json").read_text())
+if words[0] == "ps":
+    quiet = "--quiet" in words
+    print(container["Id"] if quiet else container["Id"] + "\tshop-api-1\tshop\tapi\tFalse")
+elif words[0] == "inspect":
+    print(json.dumps([container]))
+elif words[0] == "image":
+    if words[-1] != "old":
+        sys.exit("{gone}")
+    print("sha256:old")
+elif "--hash" in words:
+    print("api what-config-says-without-the-env-file")
+elif "config" in words:
+    print(json.dumps({{"services": {{"api": json.loads((here / "api.json").read_text())}}}}))
+elif "up" in words:
+    (here / "done").write_text(" ".join(words))
+"""
+
+
+@pytest.fixture
+def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A project whose service has an ``env_file``, and the tool that tells of it."""
+    api = {"image": "shop/api:2", "environment": {"FROM_FILE": "1"}}
+    labels = {
+        "com.docker.compose.project": "shop",
+        "com.docker.compose.service": "api",
+        LABEL: next(iter(hashes_of(api, {}))),
+    }
+    container = {
+        "Id": "c" * 64,
+        "Name": "/shop-api-1",
+        "Image": "sha256:new",
+        "State": {"Status": "running", "Running": True},
+        "Config": {"Image": "shop/api:2", "Labels": labels},
+    }
+    (tmp_path / "container.json").write_text(json.dumps(container))
+    (tmp_path / "api.json").write_text(json.dumps(api))
+    _tool(tmp_path, "No such image: shop/api:2")
+    monkeypatch.setenv("PATH", str(tmp_path))
+    return tmp_path
+
+
+def _tool(folder: Path, gone: str) -> None:
+    (folder / "docker").write_text(DOCKER.format(python=sys.executable, gone=gone))
+    (folder / "docker").chmod(0o755)
+
+
+async def _roll_back(folder: Path, release: str) -> str:
+    effect = Effect("order", folder, lambda: None, lambda _pid: None)
+    return await releases.release(Compose("shop", "api"), release, effect)
+
+
+async def test_a_service_with_an_env_file_is_rolled_back_unless_that_was_changed(
+    files: Path,
+) -> None:
+    assert await _roll_back(files, "1@old") == ""
+    assert (files / "done").read_text().endswith("up --detach --no-build api")
+
+    changed = {"image": "shop/api:2", "environment": {"FROM_FILE": "2"}}
+    (files / "api.json").write_text(json.dumps(changed))
+    with pytest.raises(Refused, match="was changed and not put live"):
+        await _roll_back(files, "1@old")
+
+
+@pytest.mark.parametrize("said", ["No such image: x", "Error: x: image not known"])
+async def test_an_image_that_is_gone_is_no_fault_of_dockers(files: Path, said: str) -> None:
+    _tool(files, said)
+    with pytest.raises(Refused, match="is not here any more"):
+        await _roll_back(files, "1@gone")

@@ -1,0 +1,157 @@
+"""Dials in a settings file: how they are written, what is refused, and what old files go on to mean."""
+
+from pathlib import Path
+
+import pytest
+
+from engine.config.loader import Settings, bound_in, read_settings
+from engine.consensus.cluster.runtime_parameters import Dial
+from engine.core.codec import Malformed
+from engine.core.types import (
+    Adjust,
+    FaultKind,
+    Hypothesis,
+    Knob,
+    Plan,
+    Risk,
+    ServiceName,
+)
+from engine.incidents.views.commands import commands_in_words
+from engine.remediation.orchestrators.custom_parameters import OwnDial, after, dial_in, value_in
+from engine.remediation.resources.bindings import (
+    Command,
+    Compose,
+    Docker,
+    Kubernetes,
+    LocalBinding,
+    Supervisord,
+    Systemd,
+)
+from engine.remediation.resources.instances import KnownRun, generation_of
+from engine.remediation.resources.validation import read_resources
+
+ORDERS = ServiceName("orders")
+READ, TURN = ("/bin/cat", "/run/admitted"), ("/bin/cp", "/etc/{value}", "/run/admitted")
+DIAL = OwnDial(Knob.ADMITTED, READ, TURN, (1000, 500, 150))
+WRITTEN = """
+knob = "admitted"
+values = [1000, 500, 150]
+read = ["/bin/cat", "/run/admitted"]
+turn = ["/bin/cp", "/etc/{value}", "/run/admitted"]
+"""
+UNIT = 'type = "systemd", unit = "orders.service"'
+BESIDE = f'[[service]]\nname = "orders"\nresource = {{ {UNIT} }}\n[[service.dial]]{WRITTEN}'
+APART = (
+    '[[service]]\nname = "orders"\n[resources.orders]\n'
+    f'type = "systemd"\nunit = "orders.service"\n[[resources.orders.dial]]{WRITTEN}'
+)
+
+
+@pytest.mark.parametrize("text", [BESIDE, APART])
+def test_a_dial_stands_beside_whatever_runs_its_service(tmp_path: Path, text: str) -> None:
+    (tmp_path / "prod.toml").write_text(text)
+    settings, _, _ = read_settings(tmp_path / "prod.toml")
+    assert settings.resources == {"orders": Systemd("orders.service", dial=(DIAL,))}
+
+
+def test_a_way_belongs_to_a_caller_as_the_fleet_calls_him(tmp_path: Path) -> None:
+    route = BESIDE.replace('"admitted"', '"route"\ncaller = "WebShop"')
+    shop = '[[service]]\nname = "WebShop"\ncalls = ["orders"]\n'
+    (tmp_path / "prod.toml").write_text(shop + route)
+    settings, _, _ = read_settings(tmp_path / "prod.toml")
+    binding = settings.resources["orders"]
+    assert isinstance(binding, Systemd)
+    assert binding.own_dial(Knob.ROUTE, "web-shop") is not None
+
+    (tmp_path / "prod.toml").write_text(route)
+    with pytest.raises(Malformed, match="route of WebShop: nobody of that name calls anything"):
+        read_settings(tmp_path / "prod.toml")
+
+
+def test_a_dials_commands_are_checked_as_all_others(tmp_path: Path) -> None:
+    ctl = tmp_path / "ctl"
+    ctl.write_text("#!/bin/sh\n")
+    ctl.chmod(0o777)
+    (tmp_path / "prod.toml").write_text(BESIDE.replace("/bin/cp", str(ctl)))
+    with pytest.raises(Malformed, match=f"dial admitted: turn: others can write {ctl}"):
+        read_settings(tmp_path / "prod.toml")
+
+
+@pytest.mark.parametrize(
+    ("change", "why"),
+    [
+        ({"knob": "runs"}, "knob 'runs' is unknown; it is one of settings, replicas, route"),
+        ({"knob": "instance"}, "knob 'instance' is unknown"),
+        ({"turn": "/bin/cp {value} /run"}, 'write ["/bin/cp","{value}","/run"]'),
+        ({"turn": ["/bin/cp", "150"]}, 'turn has no "{value}"'),
+        ({"read": ["cat", "/run/admitted"]}, "read begins with 'cat'; write its absolute path"),
+        ({"values": [1000]}, "values are 2 to 8"),
+        ({"values": ["1000", "--all"]}, "value '--all' could be taken for something else"),
+        ({"knob": "settings"}, "settings have no values"),
+        ({"caller": "front"}, "caller belongs to knob"),
+        ({"value": ["1"]}, "did you mean 'values'?"),
+    ],
+)
+def test_each_mistake_is_one_line_with_its_place_and_remedy(
+    change: dict[str, object], why: str
+) -> None:
+    good = {"knob": "admitted", "read": [*READ], "turn": [*TURN], "values": [1000, 150]}
+    table = {"type": "docker", "container": "orders", "dial": [good | change]}
+    with pytest.raises(Malformed, match=r"resources\.orders: dial 1: ") as caught:
+        read_resources({"orders": table})
+    assert why in str(caught.value)
+
+
+def test_a_dial_is_given_once() -> None:
+    good = {"knob": "admitted", "read": [*READ], "turn": [*TURN], "values": [1000, 150]}
+    table = {"type": "docker", "container": "orders", "dial": [good, good]}
+    with pytest.raises(Malformed, match="two dials for admitted; keep one"):
+        read_resources({"orders": table})
+
+
+def test_a_repair_goes_one_step_and_none_from_where_somebody_else_has_put_it() -> None:
+    def stands(value: str) -> Dial:
+        return dial_in(DIAL, after((), value, 5_000), is_full=False)
+
+    assert stands("1000").may_be == ("500",)
+    assert stands("500").may_be == ("150",)
+    assert stands("150").may_be == stands("700").may_be == ()
+
+
+def test_what_is_read_is_a_value_or_nothing() -> None:
+    assert value_in("64\n") == ("64", False)
+    assert value_in("64 full\n") == ("64", True)
+    for printed in ("", "64 MB", "--all", "all is well here"):
+        with pytest.raises(ValueError, match=r"."):
+            value_in(printed)
+
+
+def test_a_plan_is_shown_with_the_very_command_and_nobody_slips_another_one_in() -> None:
+    def shown(value: str) -> str:
+        action = Adjust(ORDERS, Knob.ADMITTED, "1000", value, lapses_s=10)
+        hypothesis = Hypothesis(ORDERS, FaultKind.OVERLOADED, 900, ())
+        plan = Plan((action,), (), hypothesis, (ORDERS,), Risk.MEDIUM, 1)
+        return commands_in_words(plan, {"orders": Systemd("orders.service", dial=(DIAL,))})
+
+    assert shown("500").endswith("to 500, for 10 s: /bin/cp /etc/500 /run/admitted")
+    assert "/bin/cp" not in shown("500 /etc/shadow")
+
+
+@pytest.mark.parametrize(
+    ("binding", "run", "bound"),
+    [
+        (Systemd("orders.service"), 21981931974775, "9acf8fbc56760d466c64f790ec12b9fb"),
+        (Docker("a"), 17660737103817, "9c9d24667d3bd1953391f8b344ecbdf5"),
+        (Compose("a", "b"), 134323471900157, "bc33c7462fc26b869cc7f322df9216da"),
+        (Kubernetes("prod", "shop", "orders"), 110809938547152, "c639c57fd9fb077de60f1a06de0e7dbd"),
+        (Command(("/a",), ("/b",)), 266195167470427, "35b17ec8dca192b905dcc27c141ea963"),
+        (Supervisord("/run/s", "a"), 279380958027152, "1a2426a5fc5eac3a134980b6be03dbf6"),
+    ],
+)
+def test_what_old_settings_bind_is_the_same_run_and_the_same_resource(
+    binding: LocalBinding, run: int, bound: str
+) -> None:
+    """Both numbers stand in clusters that go on with this release."""
+    known = KnownRun("a", 7, 5_000, "1", alive=True)
+    assert generation_of(known, binding).pid == run
+    assert bound_in(Settings(resources={"a": binding})) == {"a": bound}

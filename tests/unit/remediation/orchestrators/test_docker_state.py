@@ -1,0 +1,213 @@
+"""What Docker prints, as it printed it."""
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from engine.core.lifecycle import Phase
+from engine.remediation.orchestrators.docker.change import restart_within_s
+from engine.remediation.orchestrators.docker.read import Containers, source
+from engine.remediation.orchestrators.docker.state import (
+    RELEASE,
+    Container,
+    End,
+    chosen,
+    containers_in,
+    end_in,
+    look_from_docker,
+    sharing_network,
+    unix_ms,
+)
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.status_parsing import is_release
+from engine.remediation.resources.bindings import Compose, Docker
+
+ID, IMAGE = "c1ac06db082a" + "0" * 52, "sha256:7018b2cd240c" + "0" * 52
+STARTED = "2026-12-20T12:44:39.648639659Z"
+
+
+def container(identity: str = ID, **changes: object) -> Container:
+    """One that runs; ``changes`` by their places, with dots for underscores."""
+    said: dict[str, object] = {
+        "Id": identity,
+        "Name": "/web",
+        "Image": IMAGE,
+        "State": {"Status": "running", "Running": True, "Pid": 77, "StartedAt": STARTED},
+        "RestartCount": 0,
+        "Config": {"Image": "registry.test:5000/shop/web:1.0", "Labels": None},
+        "HostConfig": {"RestartPolicy": {"Name": "no"}, "NetworkMode": "none"},
+        "Unknown": [1, 2],
+    }
+    for place, value in changes.items():
+        *way, last = place.split("_")
+        at = said
+        for part in way:
+            at = at[part]  # type: ignore[assignment]
+        at[last] = value
+    return containers_in(msgspec.json.encode([said]).decode())[0]
+
+
+def test_a_run_is_named_by_container_and_start() -> None:
+    look = look_from_docker([container()], {})
+    assert (look.alive, look.run, look.pid) == (True, f"{ID} {STARTED}", 77)
+    assert look.started_ms == unix_ms(STARTED) == 1_797_770_679_648
+
+
+@pytest.mark.parametrize(
+    ("image", "labels", "release"),
+    [
+        ("registry.test:5000/shop/web:1.0", None, "1.0@7018b2cd240c"),
+        ("registry.test:5000/shop/web", None, "latest@7018b2cd240c"),
+        ("shop/web:1.0@sha256:abc", None, "1.0@7018b2cd240c"),
+        (IMAGE, None, "7018b2cd240c"),
+        (IMAGE, {RELEASE: "1.0@7018b2cd240c"}, "1.0@7018b2cd240c"),
+        (IMAGE, {RELEASE: "1.0@of_another_image"}, "7018b2cd240c"),
+        ("web:" + "x" * 128, None, "x" * 51 + "@7018b2cd240c"),
+    ],
+)
+def test_a_release_is_the_tag_and_the_image_that_it_meant_then(
+    image: str, labels: dict[str, str] | None, release: str
+) -> None:
+    seen = container(Config_Image=image, Config_Labels=labels)
+    assert seen.release == release
+    assert is_release(release)
+
+
+def test_between_two_tries_it_is_dead_although_docker_calls_it_running() -> None:
+    seen = container(State_Restarting=True, State_ExitCode=137, RestartCount=3)
+    look = look_from_docker([seen], {ID: End("signal 9", by_hand=False)})
+    assert (look.alive, look.exit, look.restarts, look.on_purpose) == (False, "signal 9", 3, False)
+
+
+@pytest.mark.parametrize(
+    ("policy", "end", "on_purpose"),
+    [
+        ("no", End("code 1", by_hand=False), False),
+        ("no", End("code 0", by_hand=True), True),
+        ("no", End(), False),
+        # It would have been started again.
+        ("always", End(), True),
+        ("always", End("signal 9", by_hand=False), False),
+    ],
+)
+def test_who_stopped_it_decides_whether_that_is_a_fault(
+    policy: str, end: End, on_purpose: bool
+) -> None:
+    seen = container(
+        State_Status="exited", State_Running=False, HostConfig_RestartPolicy={"Name": policy}
+    )
+    assert look_from_docker([seen], {ID: end}).on_purpose == on_purpose
+
+
+def test_what_docker_could_not_start_after_a_boot_was_stopped_by_nobody() -> None:
+    seen = container(
+        State_Status="exited",
+        State_Running=False,
+        State_ExitCode=128,
+        State_Error="driver failed programming external connectivity",
+        HostConfig_RestartPolicy={"Name": "always"},
+    )
+    look = look_from_docker([seen], {})
+    assert (look.on_purpose, look.phase) == (False, Phase.NONE)
+    assert look.exit.startswith("driver failed")
+
+
+def test_memory_explains_only_the_end_that_it_brings() -> None:
+    for code, how in ((137, "out of memory"), (1, "code 1"), (0, "code 0")):
+        seen = container(
+            State_Status="exited", State_Running=False, State_ExitCode=code, State_OOMKilled=True
+        )
+        die = f'{{"Action":"die","Actor":{{"Attributes":{{"exitCode":"{code}"}}}}}}\n'
+        assert look_from_docker([seen], {}).exit == how
+        assert end_in('{"Action":"oom"}\n' + die).how == how
+
+
+@pytest.mark.parametrize(
+    ("changes", "phase"),
+    [
+        ({"State_Running": False, "State_Status": "exited"}, Phase.ENDED),
+        ({"State_Restarting": True, "State_ExitCode": 7}, Phase.RETRYING),
+        ({"State_Restarting": True}, Phase.ENDED),
+        ({"State_Health": {"Status": "starting"}}, Phase.STARTING),
+        ({"State_Health": {"Status": "healthy"}}, Phase.NONE),
+        ({"State_Status": "paused"}, Phase.STOPPING),
+    ],
+)
+def test_docker_tells_what_is_under_way(changes: dict[str, object], phase: Phase) -> None:
+    assert look_from_docker([container(**changes)], {}).phase is phase
+
+
+def test_events_tell_how_a_run_ended_and_whether_somebody_wanted_that() -> None:
+    die = '{"Action":"die","Actor":{"ID":"a","Attributes":{"exitCode":"%d"}},"time":1}\n'
+    assert end_in(die % 7) == End("code 7", by_hand=False)
+    assert end_in(die % 7 + die % 139) == End("signal 11", by_hand=False)
+    assert end_in('{"Action":"oom"}\n' + die % 137) == End("out of memory", by_hand=False)
+    assert end_in(die % 137 + '{"Action":"stop"}\n') == End("signal 9", by_hand=True)
+    assert end_in("not JSON\n") == End()
+
+
+PODMAN = '{"ID":"a","Name":"web","Status":"%s","Type":"container","time":1%s}\n'
+
+
+def test_podman_tells_the_same_in_words_of_its_own() -> None:
+    died, stop = PODMAN % ("died", ',"ContainerExitCode":7'), PODMAN % ("stop", "")
+    assert end_in(died) == End("code 7", by_hand=False)
+    assert end_in(stop + died) == End("code 7", by_hand=True)
+    assert end_in(stop + died + died) == End("code 7", by_hand=False)
+    assert unix_ms("2026-12-20T13:44:39.648639659+01:00") == unix_ms(STARTED)
+    assert unix_ms("0001-01-01T00:00:00Z") == unix_ms("") == 0
+
+    crashed = container(State_Status="stopped", State_Running=False, State_ExitCode=0)
+    assert look_from_docker([crashed], {}).phase is Phase.ENDED
+    stopped = container(State_Status="exited", State_Running=False, State_StoppedByUser=True)
+    assert look_from_docker([stopped], {}).on_purpose
+
+
+def test_each_of_many_containers_has_its_time_to_stop() -> None:
+    assert restart_within_s([container()] * 2) == 120
+    assert restart_within_s([container()] * 12) == 180
+    assert restart_within_s([container(Config_StopTimeout=600)]) == 605
+
+
+@pytest.mark.parametrize(
+    ("said", "mend"),
+    [
+        ("Cannot connect to the Docker daemon at unix:///run/d.sock.", "sudo systemctl"),
+        ("failed to connect to the docker API at unix:///run/d.sock", "sudo systemctl"),
+        (
+            "failed to connect to the docker API at unix:///run/user/7/docker.sock",
+            "systemctl --user",
+        ),
+    ],
+)
+async def test_whoever_finds_docker_silent_is_told_to_start_it(
+    said: str, mend: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    tool = tmp_path / "docker"
+    tool.write_text(f"#!/bin/sh\necho '{said}' >&2\nexit 1\n")
+    tool.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+    with pytest.raises(Unreadable) as error:
+        await Containers().look({"web": Docker("web")})
+
+    assert error.value.mend == f"{mend} start docker"
+
+
+def test_what_speaks_of_changes_names_no_field_of_one_version() -> None:
+    _, watch = source(Docker("web"))
+    assert "--format" not in watch
+    assert {"event=die", "event=died"} <= set(watch)
+
+
+def test_containers_are_found_by_name_or_by_service() -> None:
+    listed = "a\tweb\t\t\t\nb\tshop-api-1\tshop\tapi\tFalse\nc\tshop-api-run-1\tshop\tapi\tTrue\n"
+    assert chosen(listed, Docker("web")) == ["a"]
+    assert chosen(listed, Compose("shop", "api")) == ["b"]
+    assert chosen(listed, Compose("shop", "web")) == []
+
+
+def test_who_uses_the_network_of_another_is_known() -> None:
+    by_id = container("b" * 64, Name="/sidecar", HostConfig_NetworkMode=f"container:{ID}")
+    assert sharing_network(container(), [container(), by_id]) == ["sidecar"]

@@ -1,0 +1,74 @@
+"""A look is due when something speaks, and else seldom."""
+
+import asyncio
+
+import pytest
+
+from engine.remediation.orchestrators import event_stream
+from engine.remediation.orchestrators.event_stream import EventStream
+from tests.hurried import Hurry
+from tests.until import until
+
+SILENT = ("sleep", "60")
+
+
+@pytest.mark.parametrize(
+    ("argv", "least_s", "most_s"),
+    [
+        (("sh", "-c", "sleep 1; echo changed; exec sleep 60"), 0.5, 5.0),
+        (SILENT, 6.0, 30.0),
+        (("no-such-tool",), 0.5, 5.0),
+        ((), 0.5, 5.0),
+    ],
+)
+async def test_a_look_is_due_at_once_when_something_changes_and_else_seldom(
+    monkeypatch: pytest.MonkeyPatch,
+    hurried: Hurry,
+    argv: tuple[str, ...],
+    least_s: float,
+    most_s: float,
+) -> None:
+    monkeypatch.setattr(event_stream, "CONNECTED_S", 0.0)
+    monkeypatch.setattr(event_stream, "LOOK_RARELY_S", 6.0)
+    watch, loop = EventStream(argv), asyncio.get_running_loop()
+    hearing = asyncio.create_task(watch.run())
+    await asyncio.sleep(0.3)
+    if argv == SILENT:
+        await until(lambda: watch._open_since_s)
+        hurried.children.clear()  # It will say nothing, so nothing is missed by hurrying.
+    began_s = loop.time()
+
+    await watch.next_look()
+
+    assert least_s <= loop.time() - began_s <= most_s
+    hearing.cancel()
+    await asyncio.gather(hearing, return_exceptions=True)
+
+
+@pytest.mark.usefixtures("hurried")
+async def test_slow_looks_see_the_first_changes_at_once_and_are_rested_from_later(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(event_stream, "AT_MOST_EVERY_S", 0.0)
+    monkeypatch.setattr(event_stream, "AT_ONCE_S", 3.0)
+    watch, loop = EventStream(("sleep", "60")), asyncio.get_running_loop()
+
+    async def paused_s() -> float:
+        began_s = loop.time()
+        watch._spoken.set()
+        await watch.next_look(0.5)
+        return loop.time() - began_s
+
+    assert await paused_s() < 1.5
+    assert await paused_s() >= 1.5
+
+
+async def test_a_tool_ends_with_the_script_that_wraps_it() -> None:
+    stream = EventStream(("sh", "-c", "(echo changed; exec sleep 100); true"))
+    hearing = asyncio.create_task(stream.run())
+    await vars(stream)["_spoken"].wait()
+
+    hearing.cancel()
+
+    _, waiting = await asyncio.wait([hearing], timeout=30)
+    assert not waiting

@@ -1,0 +1,162 @@
+"""Jobs and CronJobs, as ``kubectl get -o json`` prints them."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from engine.core.lifecycle import Phase, State, Who, follow, heard
+from engine.core.types import Alteration, Generation, RestartService, ServiceName
+from engine.remediation.orchestrators.kubernetes.jobs import looks_in
+from engine.remediation.orchestrators.kubernetes.read import source
+from engine.remediation.orchestrators.kubernetes.rights import role_for
+from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.resources.bindings import Kubernetes, action_by, knows_releases
+
+NIGHTLY = Kubernetes("", "shop", "nightly", kind="CronJob")
+AT = "2026-12-20T03:00:0%dZ"
+
+
+def job(number: int, *conditions: tuple[str, str], **status: Any) -> dict[str, Any]:
+    said = [{"type": kind, "status": "True", "reason": why} for kind, why in conditions]
+    return {
+        "kind": "Job",
+        "metadata": {
+            "name": f"nightly-{number}",
+            "uid": f"job-{number}",
+            "creationTimestamp": AT % number,
+            "ownerReferences": [{"uid": "cron"}],
+        },
+        "spec": {"template": {"spec": {"containers": [{"image": "nightly:1"}]}}},
+        "status": {"conditions": said, "startTime": AT % number, **status},
+    }
+
+
+def pod(number: int, **state: Any) -> dict[str, Any]:
+    owner = [{"uid": f"job-{number}"}]
+    containers = [{"name": "a", "state": state}]
+    metadata = {"name": f"pod-{number}", "ownerReferences": owner}
+    return {"kind": "Pod", "metadata": metadata, "status": {"containerStatuses": containers}}
+
+
+def seen(*items: dict[str, Any]) -> Look:
+    cron = {"kind": "CronJob", "metadata": {"name": "nightly", "uid": "cron"}}
+    return looks_in(json.dumps({"items": [cron, *items]}), {"nightly": NIGHTLY})["nightly"]
+
+
+RUNS = {"running": {"startedAt": AT % 2}}
+BROKE = {"terminated": {"exitCode": 3, "finishedAt": AT % 3}}
+DONE = job(1, ("Complete", ""), completionTime=AT % 1)
+
+
+@pytest.mark.parametrize(
+    ("items", "state", "ended"),
+    [
+        ([], State.ENDED, "it has not run yet"),
+        ([DONE], State.ENDED, "code 0"),
+        ([DONE, job(2, active=1), pod(2, **RUNS)], State.STARTING, ""),
+        ([DONE, job(2, active=1), pod(2, waiting={"reason": "ContainerCreating"})], State.STARTING, "not started"),
+        ([DONE, job(2, active=1, failed=1), pod(2, **BROKE)], State.DEAD, "code 3"),
+        (
+            [DONE, job(2, ("Failed", "BackoffLimitExceeded"), failed=7), pod(2, **BROKE)],
+            State.DEAD,
+            "code 3, BackoffLimitExceeded",
+        ),
+        ([job(1, ("Failed", "DeadlineExceeded")), job(2, ("Complete", ""))], State.ENDED, "code 0"),
+    ],
+)  # fmt: skip
+def test_the_newest_job_says_whether_the_work_gets_done(
+    items: list[dict[str, Any]], state: State, ended: str
+) -> None:
+    look = seen(*items)
+    course, _ = follow("nightly", None, look, 1)
+    assert (course.life.state, look.exit) == (state, ended)
+
+
+def test_a_job_that_is_tried_again_is_not_given_up() -> None:
+    tried = seen(job(2, active=1, failed=1), pod(2, **BROKE))
+    assert (tried.phase, tried.restarts) == (Phase.RETRYING, 1)
+    assert seen(job(2, active=1), pod(2, **RUNS)).speaks == "pod-2"
+
+
+def run(number: int, image: str = "nightly:1", *said: tuple[str, str]) -> dict[str, Any]:
+    """A Job as the cluster makes it, with labels for its own pods."""
+    labels = {"app": "nightly", "controller-uid": f"job-{number}", "job-name": f"nightly-{number}"}
+    labels |= {f"batch.kubernetes.io/{name}": it for name, it in labels.items() if name != "app"}
+    pods = {"metadata": {"labels": labels}, "spec": {"containers": [{"image": image}]}}
+    return job(number, *said) | {"spec": {"template": pods}}
+
+
+COMPLETE, FAILED = ("Complete", ""), ("Failed", "BackoffLimitExceeded")
+
+
+@pytest.mark.parametrize(
+    ("before", "next_run", "by", "what"),
+    [
+        (COMPLETE, run(2), Who.ORCHESTRATOR, Alteration.STARTED),
+        (COMPLETE, run(2, "nightly:2"), Who.DEPLOYMENT, Alteration.RELEASED),
+        (FAILED, run(2), Who.UNKNOWN, Alteration.STARTED),
+        (FAILED, run(2, "nightly:2"), Who.DEPLOYMENT, Alteration.RELEASED),
+    ],
+)
+def test_the_next_run_is_starting_until_its_pod_runs_and_is_no_release(
+    before: tuple[str, str], next_run: dict[str, Any], by: Who, what: Alteration
+) -> None:
+    course, _ = follow("nightly", None, seen(run(1, "nightly:1", before)), 1)
+    course, events = follow("nightly", course, seen(run(1, "nightly:1", before), next_run), 2)
+
+    view = heard(None, course.life, course.life.since_ms, is_asked=False)
+    assert (course.life.by, [it.what for it in events]) == (by, [what])
+    assert view.is_excused(course.life.since_ms + 60_000)
+    creating = pod(2, waiting={"reason": "ContainerCreating"})
+    course, events = follow("nightly", course, seen(next_run, creating), 3)
+    assert (events, course.life.again) == ((), False)
+
+
+def test_a_pod_that_has_done_its_work_is_no_failure_before_its_job_says_so() -> None:
+    ended = pod(2, terminated={"exitCode": 0, "finishedAt": AT % 3})
+    ended["status"]["phase"] = "Succeeded"
+    assert seen(job(2, active=1), ended).phase is Phase.STARTING
+    waits = pod(2, waiting={"reason": "ImagePullBackOff"})
+    assert seen(job(2, active=1), waits).phase is Phase.RETRYING
+
+
+def test_nobody_starts_a_job_and_its_right_is_to_be_read() -> None:
+    restart = RestartService(ServiceName("nightly"), Generation(1, 1, "1"))
+    assert action_by(NIGHTLY, restart).startswith("nothing")
+    assert not knows_releases(NIGHTLY)
+    role = role_for([NIGHTLY])
+    assert "resources: [cronjobs, jobs], verbs: [list]" in role
+    assert "patch" not in role
+
+
+async def test_why_a_job_does_not_begin_is_told_and_a_cluster_is_asked_no_more_than_that(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cron = {"kind": "CronJob", "metadata": {"name": "nightly", "uid": "cron"}}
+    tool = tmp_path / "kubectl"
+    tool.write_text(
+        f'#!/bin/sh\necho "$*" >>{tmp_path}/asked\n'
+        f'case "$*" in *jobs.batch*) read -r all <{tmp_path}/jobs; echo "$all";; *) echo \'{{"items": []}}\';; esac\n'
+    )
+    tool.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:/bin:/usr/bin")
+    jobs, _ = source(NIGHTLY)
+
+    async def told(*items: dict[str, Any]) -> Look:
+        (tmp_path / "jobs").write_text(json.dumps({"items": [cron, *items]}) + "\n")
+        look = (await jobs.look({"nightly": NIGHTLY}))["nightly"]
+        assert isinstance(look, Look)
+        return look
+
+    assert (await told(DONE)).complaints == ()
+    assert len((tmp_path / "asked").read_text().splitlines()) == 1
+    waits = {"reason": "ImagePullBackOff", "message": 'Back-off pulling image "nightly:2"'}
+    fails = (job(2, active=1), pod(2, waiting=waits))
+    (complaint,) = (await told(*fails)).complaints
+    assert complaint.thing
+    asked = len((tmp_path / "asked").read_text().splitlines())
+    assert (await told(*fails)).complaints == (complaint,)
+    assert len((tmp_path / "asked").read_text().splitlines()) == asked + 1
+    assert (await told(DONE)).complaints == ()

@@ -1,0 +1,421 @@
+"""What a cluster tells, in the API's own form, and what it is asked to change."""
+
+from typing import Any
+
+import msgspec
+import pytest
+
+from engine.core.lifecycle import Phase, Who
+from engine.core.types import Generation, RestartService, RollBack, ServiceName
+from engine.remediation.orchestrators.kubernetes import change
+from engine.remediation.orchestrators.kubernetes.patches import (
+    manager_for,
+    objection_to,
+    patch,
+    wanted_template,
+)
+from engine.remediation.orchestrators.kubernetes.releases import RESTARTED, release_of
+from engine.remediation.orchestrators.kubernetes.rollouts import (
+    Rollout,
+    Unheeded,
+    look_from_kubernetes,
+    rollouts_in,
+    unheeded_in,
+    workloads_in,
+)
+from engine.remediation.orchestrators.kubernetes.startup import allowed_ms
+from engine.remediation.orchestrators.kubernetes.state import REVISION, Condition, unix_ms
+from engine.remediation.resources.bindings import Kubernetes
+
+BINDING = Kubernetes("prod", "shop", "orders")
+RUNS = {"running": {"startedAt": "2026-12-20T07:00:10Z"}}
+ENDED = {"exitCode": 137, "reason": "OOMKilled", "finishedAt": "2026-12-20T07:00:05Z"}
+STARTED_MS = 1_797_750_010_000
+
+
+def template(tag: str, **annotations: str) -> dict[str, Any]:
+    metadata = {"creationTimestamp": None, "labels": {"app": "orders"}}
+    if annotations:
+        metadata["annotations"] = annotations
+    image = f"registry.test:5000/shop/orders:{tag}"
+    return {"metadata": metadata, "spec": {"containers": [{"name": "orders", "image": image}]}}
+
+
+def replica_set(number: int, available: int, tag: str = "1.0") -> dict[str, Any]:
+    kept = template(tag)
+    kept["metadata"]["labels"] = {"app": "orders", "pod-template-hash": f"h{number}"}
+    metadata = _part(f"set-{number}", "uid-orders") | {"annotations": {REVISION: str(number)}}
+    status = {"replicas": 2, "availableReplicas": available}
+    return _thing("ReplicaSet", metadata, {"replicas": 2, "template": kept}, status)
+
+
+def pod(number: int, state: dict[str, Any], restarts: int = 0, **last: Any) -> dict[str, Any]:
+    status = {"name": "orders", "restartCount": restarts, "state": state, "lastState": last}
+    return _thing("Pod", _part("pod", f"set-{number}"), {}, {"containerStatuses": [status]})
+
+
+def _part(name: str, owner: str) -> dict[str, Any]:
+    made = "2026-12-20T07:00:00Z"
+    return {
+        "name": name,
+        "uid": name,
+        "creationTimestamp": made,
+        "ownerReferences": [{"uid": owner}],
+    }
+
+
+def _thing(kind: str, metadata: object, spec: object, status: object) -> dict[str, Any]:
+    return {"kind": kind, "apiVersion": "v1", "metadata": metadata, "spec": spec, "status": status}
+
+
+def rollout(
+    *parts: dict[str, Any], tag: str = "1.0", paused: bool = False, replicas: int = 2, **marks: str
+) -> Rollout:
+    metadata = {"name": "orders", "uid": "uid-orders", "generation": 3, "annotations": marks}
+    spec = {"replicas": replicas, "paused": paused, "template": template(tag)}
+    items = [_thing("Deployment", metadata, spec, {"observedGeneration": 3}), *parts]
+    return rollouts_in(msgspec.json.encode({"kind": "List", "items": items}).decode())["orders"]
+
+
+def test_a_run_is_told_with_how_the_one_before_it_ended() -> None:
+    look = look_from_kubernetes(rollout(replica_set(1, 2), pod(1, RUNS, 3, terminated=ENDED)))
+    assert (look.alive, look.restarts, look.last_exit) == (True, 3, "out of memory")
+    assert (look.started_ms, look.release[:4]) == (STARTED_MS, "1.0@")
+
+
+@pytest.mark.parametrize(
+    ("parts", "exit_"),
+    [
+        ([pod(1, {"waiting": {"reason": "ImagePullBackOff"}})], "ImagePullBackOff"),
+        (
+            [pod(1, {"waiting": {"reason": "CrashLoopBackOff"}}, 5, terminated=ENDED)],
+            "out of memory, CrashLoopBackOff",
+        ),
+        ([pod(1, {"terminated": {"exitCode": 1}})], "code 1"),
+        ([], "there is no pod"),
+    ],
+)
+def test_a_dead_service_is_told_with_the_reason(parts: list[dict[str, Any]], exit_: str) -> None:
+    look = look_from_kubernetes(rollout(replica_set(1, 0), *parts))
+    assert (look.alive, look.exit, look.on_purpose) == (False, exit_, False)
+
+
+def test_scaled_to_nothing_is_stopped_on_purpose() -> None:
+    assert look_from_kubernetes(rollout(replica_set(1, 0), replicas=0)).on_purpose
+
+
+def test_the_release_that_serves_is_live_until_the_next_one_does() -> None:
+    starting = rollout(replica_set(1, 2), replica_set(2, 1, "1.1"), pod(1, RUNS), tag="1.1")
+    done = rollout(replica_set(1, 0), replica_set(2, 2, "1.1"), pod(2, RUNS), tag="1.1")
+
+    assert starting.is_under_way
+    assert look_from_kubernetes(starting).release[:4] == "1.0@"
+    look = look_from_kubernetes(done)
+    assert (look.release[:4], [it.release[:4] for it in look.past]) == ("1.1@", ["1.0@"])
+    assert look.coming is None
+
+
+def test_a_release_that_does_not_work_beside_the_live_one_is_told_since_its_pods_were_made() -> (
+    None
+):
+    fails = pod(2, {"waiting": {"reason": "CrashLoopBackOff"}}, 2, terminated=ENDED)
+    parts = replica_set(1, 2), pod(1, RUNS), fails
+    coming = look_from_kubernetes(rollout(*parts, replica_set(2, 0, "1.1"), tag="1.1")).coming
+    assert coming is not None
+    assert (coming.release[:4], coming.live_since_ms) == ("1.1@", unix_ms("2026-12-20T07:00:00Z"))
+    # A restart brings no other release.
+    assert look_from_kubernetes(rollout(*parts, replica_set(2, 0))).coming is None
+
+
+def test_a_restart_is_the_same_release_and_other_settings_are_another() -> None:
+    plain = template("1.0")
+    other = template("1.0")
+    other["spec"]["containers"][0]["env"] = [{"name": "DB", "value": "elsewhere"}]
+
+    assert release_of(template("1.0", **{RESTARTED: "now"})) == release_of(plain)
+    assert release_of(replica_set(1, 2)["spec"]["template"]) == release_of(plain)
+    assert release_of(other) != release_of(plain)
+
+
+def test_a_patch_holds_only_for_what_was_seen_and_sets_no_replicas() -> None:
+    seen = rollout(replica_set(1, 0), replica_set(2, 2, "1.1"), tag="1.1", **{REVISION: "2"})
+    run = Generation(1, 1, release_of(template("1.1")))
+    back = RollBack(ServiceName("orders"), run, release_of(template("1.0")))
+
+    assert objection_to(seen, back, BINDING) == ""
+    after = wanted_template(seen, back, "now")
+    steps = patch(seen.deployment, template("1.1"), after, "order-1")
+
+    assert after == template("1.0")
+    assert [(it["op"], it["path"]) for it in steps] == [
+        ("test", "/metadata/uid"),
+        ("test", "/spec/template"),
+        ("replace", "/spec/template"),
+        ("add", "/metadata/annotations/incident-commander~1order"),
+    ]
+
+
+def test_flux_does_not_notice_a_restart() -> None:
+    mark = {"kustomize.toolkit.fluxcd.io/name": "shop"}
+    seen = rollout(replica_set(1, 2), **mark)
+    restart = RestartService(ServiceName("orders"), Generation(1, 1, release_of(template("1.0"))))
+
+    assert objection_to(seen, restart, BINDING) == ""
+    assert manager_for(seen.deployment) == "flux-client-side-apply"
+    assert wanted_template(seen, restart, "now")["metadata"]["annotations"] == {RESTARTED: "now"}
+
+
+def test_what_was_deployed_since_is_not_restarted() -> None:
+    older = RestartService(ServiceName("orders"), Generation(1, 1, release_of(template("0.9"))))
+    assert "another release" in objection_to(rollout(replica_set(1, 2)), older, BINDING)
+
+
+def test_what_never_ran_has_no_release_that_another_one_could_replace() -> None:
+    never = RestartService(ServiceName("orders"), Generation(1, 0, ""))
+    assert "another release" not in objection_to(rollout(replica_set(1, 2)), never, BINDING)
+
+
+def test_an_order_that_no_controller_sees_is_known_by_its_generation_and_nothing_is_added_to_it() -> (
+    None
+):
+    def seen(generation: int) -> Rollout:
+        whole = rollout()
+        status = msgspec.structs.replace(whole.deployment.status, observed_generation=generation)
+        deployment = msgspec.structs.replace(whole.deployment, status=status)
+        return msgspec.structs.replace(whole, deployment=deployment)
+
+    def waiting(generation: int, before: dict[str, Unheeded], now_ms: int) -> list[int]:
+        found = unheeded_in({("Deployment", "orders"): seen(generation)}, before, now_ms)
+        return [it.since_ms for it in found.values()]
+
+    before = unheeded_in({("Deployment", "orders"): seen(1)}, {}, 5_000)
+    assert waiting(1, before, 9_000) == [5_000]
+    assert waiting(2, before, 9_000) == [9_000]  # Somebody works, though not fast enough.
+    assert waiting(3, before, 9_000) == []
+    restart = RestartService(ServiceName("orders"), Generation(1, 0, ""))
+    assert "kube-controller-manager" in objection_to(seen(0), restart, BINDING)
+    assert objection_to(seen(3), restart, BINDING) == ""
+
+
+def test_what_somebody_else_has_in_hand_is_left_to_him_with_his_next_step() -> None:
+    flux = {"kustomize.toolkit.fluxcd.io/name": "shop"}
+    run = Generation(1, 1, release_of(template("1.1")))
+    back = RollBack(ServiceName("orders"), run, release_of(template("1.0")))
+    sets = (replica_set(1, 0), replica_set(2, 2, "1.1"))
+
+    assert "Flux would undo it" in objection_to(rollout(*sets, tag="1.1", **flux), back, BINDING)
+    paused = objection_to(rollout(*sets, tag="1.1", paused=True), back, BINDING)
+    assert paused.endswith(
+        "kubectl --context prod --namespace shop rollout resume deployment/orders"
+    )
+    forgotten = objection_to(rollout(sets[1], tag="1.1"), back, BINDING)
+    assert forgotten.startswith("the cluster keeps no revision with 1.0@")
+
+
+# --- planned work -----------------------------------------------------------------------------------
+
+READY = {"type": "Ready", "status": "True", "lastTransitionTime": "2026-12-20T07:00:12Z"}
+
+
+def with_conditions(thing: dict[str, Any], *conditions: dict[str, Any]) -> dict[str, Any]:
+    thing["status"]["conditions"] = list(conditions)
+    return thing
+
+
+def test_a_gap_between_two_sets_of_pods_is_a_start() -> None:
+    look = look_from_kubernetes(rollout(replica_set(1, 0)))
+    assert (look.alive, look.phase, look.on_purpose) == (False, Phase.STARTING, False)
+
+
+def test_what_the_cluster_has_given_up_is_no_start() -> None:
+    seen = rollout(replica_set(1, 0))
+    gave_up = Condition("Progressing", "False", reason="ProgressDeadlineExceeded")
+    status = msgspec.structs.replace(seen.deployment.status, conditions=(gave_up,))
+    deployment = msgspec.structs.replace(seen.deployment, status=status)
+    look = look_from_kubernetes(msgspec.structs.replace(seen, deployment=deployment))
+    assert (look.alive, look.phase) == (False, Phase.NONE)
+
+
+def test_a_pod_serves_when_its_sidecars_do() -> None:
+    beside = {"type": "Ready", "status": "False", "lastTransitionTime": "2026-12-20T07:00:12Z"}
+    (one,) = rollout(replica_set(1, 1), with_conditions(pod(1, RUNS), beside)).pods
+    (other,) = rollout(replica_set(1, 1), with_conditions(pod(1, RUNS), READY)).pods
+    assert (one.alive, one.serves, other.serves) == (True, False, True)
+
+
+# --- what a restart would hide ----------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("minutes", "works", "refused"), [(4, False, True), (4, True, False), (20, False, False)]
+)
+def test_a_new_release_that_never_worked_is_not_restarted(
+    minutes: int, works: bool, refused: bool
+) -> None:
+    new = pod(2, RUNS if works else {"waiting": {"reason": "CrashLoopBackOff"}}, 3)
+    if works:
+        new = with_conditions(new, READY)
+    seen = rollout(replica_set(1, 0), replica_set(2, 0, "1.1"), new, tag="1.1")
+    restart = RestartService(ServiceName("orders"), Generation(1, 1, release_of(template("1.1"))))
+    now_ms = unix_ms("2026-12-20T07:00:00Z") + 60_000 * minutes
+    objection = objection_to(seen, restart, BINDING, now_ms)
+    assert objection.endswith("undo deployment/orders leads to the one before") is refused
+
+
+# --- other kinds ------------------------------------------------------------------------------------
+
+
+def revision(number: int, tag: str) -> dict[str, Any]:
+    data = {"spec": {"template": {"$patch": "replace", **template(tag)}}}
+    metadata = _part(f"db-{number}", "uid-db")
+    return _thing("ControllerRevision", metadata, {}, {}) | {"data": data, "revision": number}
+
+
+def numbered(kind: str, number: int, of: int, state: dict[str, Any]) -> dict[str, Any]:
+    labels = {"controller-revision-hash": f"db-{of}" if kind == "StatefulSet" else str(of)}
+    metadata = _part(f"db-{number}", "uid-db") | {"labels": labels}
+    running = {"name": "db", "state": state, "ready": "running" in state}
+    return _thing("Pod", metadata, {}, {"containerStatuses": [running]})
+
+
+@pytest.mark.parametrize("kind", ["StatefulSet", "DaemonSet"])
+def test_other_kinds_are_read_and_rolled_back_as_deployments_are(kind: str) -> None:
+    metadata = {"name": "db", "uid": "uid-db", "generation": 2}
+    spec = {"replicas": 2, "template": template("1.1"), "updateStrategy": {"type": "RollingUpdate"}}
+    status = {"observedGeneration": 2, "desiredNumberScheduled": 2}
+    waits = {"waiting": {"reason": "CrashLoopBackOff"}}
+    parts = [numbered(kind, 0, 2, waits), numbered(kind, 1, 2, waits)]
+    items = [_thing(kind, metadata, spec, status), revision(1, "1.0"), revision(2, "1.1"), *parts]
+    seen = workloads_in(msgspec.json.encode({"items": items}).decode())[kind, "db"]
+    look = look_from_kubernetes(seen)
+
+    assert (look.alive, look.replicas, look.release[:4]) == (False, 2, "1.1@")
+    assert [it.release for it in look.past] == [release_of(template("1.0"))]
+    run = Generation(1, 1, look.release)
+    back = RollBack(ServiceName("db"), run, look.past[0].release)
+    binding = Kubernetes("prod", "shop", "db", kind=kind)  # type: ignore[arg-type]
+    assert objection_to(seen, back, binding) == ""
+    assert wanted_template(seen, back, "now") == template("1.0")
+
+
+def test_a_daemon_set_that_no_controller_has_seen_is_not_stopped_on_purpose() -> None:
+    metadata = {"name": "agent", "uid": "a", "generation": 1}
+    items = [_thing("DaemonSet", metadata, {"template": template("1.0")}, {})]
+    (agent,) = workloads_in(msgspec.json.encode({"items": items}).decode()).values()
+
+    look = look_from_kubernetes(agent)
+
+    assert (look.alive, look.on_purpose, look.phase) == (False, False, Phase.STARTING)
+
+
+def test_a_replication_controller_is_its_own_release_and_left_to_people() -> None:
+    metadata = {"name": "old", "uid": "uid-db"}
+    spec = {"replicas": 2, "template": template("1.1"), "selector": {"app": "old"}}
+    parts = [numbered("ReplicationController", it, 1, RUNS) for it in range(2)]
+    items = [_thing("ReplicationController", metadata, spec, {}), *parts]
+    seen = workloads_in(msgspec.json.encode({"items": items}).decode())[
+        "ReplicationController", "old"
+    ]
+    look = look_from_kubernetes(seen)
+    assert (look.alive, look.replicas, look.release[:4], look.past) == (True, 2, "1.1@", ())
+    restart = RestartService(ServiceName("old"), Generation(1, 1, look.release))
+    binding = Kubernetes("prod", "shop", "old", kind="ReplicationController")
+    said = objection_to(seen, restart, binding)
+    assert said == "its new pods come when you delete the old ones; see replicationcontroller/old"
+
+
+# --- whose log is read ------------------------------------------------------------------------------
+
+
+def test_the_pod_that_does_not_work_has_most_to_say() -> None:
+    well, ill = with_conditions(pod(1, RUNS), READY), pod(1, RUNS, 2, terminated=ENDED)
+    well["metadata"] = well["metadata"] | {"name": "a-well"}
+    ill["metadata"] = ill["metadata"] | {"name": "b-ill"}
+    assert look_from_kubernetes(rollout(replica_set(1, 2), well, ill)).speaks == "b-ill"
+    assert look_from_kubernetes(rollout(replica_set(1, 2), well)).speaks == "a-well"
+    waits = pod(1, {"waiting": {"reason": "ContainerCreating"}})
+    assert look_from_kubernetes(rollout(replica_set(1, 2), waits)).speaks == ""
+
+
+def test_of_a_pod_with_many_containers_one_is_read() -> None:
+    crowded = pod(1, RUNS)
+    names = ["a", "b", "c", "d", "e", "ill"]
+    crowded["status"]["containerStatuses"] = [
+        {"name": it, "state": RUNS, "ready": it != "ill", "restartCount": 0} for it in names
+    ]
+    assert look_from_kubernetes(rollout(replica_set(1, 2), crowded)).speaks == "pod ill"
+
+
+# --- how long a start may take ----------------------------------------------------------------------
+
+
+def allowed_s(usual_s: int, **probe: object) -> int:
+    """For a pod that runs and is not ready, made ten seconds before it ran."""
+    seen = rollout(replica_set(1, 0), pod(1, RUNS))
+    spec = seen.deployment.spec
+    container = {**spec.template["spec"]["containers"][0], **probe}
+    template = {**spec.template, "spec": {"containers": [container]}}
+    spec = msgspec.structs.replace(spec, template=template)
+    return allowed_ms(spec, seen.pods, 1_000 * usual_s) // 1_000
+
+
+def test_a_start_may_take_as_long_as_before_and_as_its_owner_wishes() -> None:
+    assert allowed_s(0) == 10 + 120
+    assert allowed_s(5) == 10 + 30
+    assert allowed_s(60) == 10 + 120
+    assert allowed_s(400) == 600
+    slow = {"periodSeconds": 10, "failureThreshold": 30}
+    assert allowed_s(5, startupProbe=slow) == 10 + 300
+    assert allowed_s(5, livenessProbe={"initialDelaySeconds": 200}) == 10 + 200
+
+
+def test_only_while_somebody_is_served_a_start_may_take_as_long_as_the_workload_allows() -> None:
+    waits = pod(1, {"waiting": {"reason": "ContainerCreating"}})
+    serves = with_conditions(pod(1, RUNS), READY)
+    spec = rollout(replica_set(1, 0)).deployment.spec
+    alone = rollout(replica_set(1, 0), waits).pods
+    beside = rollout(replica_set(1, 1), waits, serves).pods
+    assert [allowed_ms(spec, it, 5_000) // 1_000 for it in (alone, beside)] == [120, 600]
+
+
+# --- who had a pod replaced -------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("made", "by"),
+    [("2026-12-20T07:00:00Z", Who.ORCHESTRATOR), ("2026-12-20T07:30:00Z", Who.PERSON)],
+)
+def test_a_pod_that_is_deleted_beside_one_that_ended_long_ago_is_no_crash(
+    made: str, by: Who
+) -> None:
+    new = pod(1, RUNS)
+    new["metadata"] = new["metadata"] | {"name": "new", "creationTimestamp": made}
+    seen = rollout(replica_set(1, 2), pod(1, RUNS, 1, terminated=ENDED), new)
+    assert look_from_kubernetes(seen).replaced_by is by
+
+
+def test_what_has_no_annotations_gets_them_with_the_first_order() -> None:
+    seen = rollout(replica_set(1, 2))
+    paths = [it["path"] for it in patch(seen.deployment, {}, {}, "order-1")]
+    assert paths[-3:] == [
+        *["/metadata/annotations"] * 2,
+        "/metadata/annotations/incident-commander~1order",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("deadline_s", "tries", "waits_s"), [(600, 3, 120), (600, 30, 300), (1_800, 3, 1_800)]
+)
+def test_a_slow_starter_is_waited_for_as_long_as_its_owner_allows(
+    deadline_s: int, tries: int, waits_s: int
+) -> None:
+    """Also where all pods before were ill, so that nobody knows how long they take."""
+    seen = rollout(replica_set(1, 0), pod(1, RUNS, 3, terminated=ENDED))
+    probe = {"startupProbe": {"periodSeconds": 10, "failureThreshold": tries}}
+    spec = msgspec.structs.replace(
+        seen.deployment.spec,
+        template={"spec": {"containers": [probe]}},
+        progress_deadline_seconds=deadline_s,
+    )
+    deployment = msgspec.structs.replace(seen.deployment, spec=spec)
+    assert change._step_s(msgspec.structs.replace(seen, deployment=deployment)) == waits_s

@@ -1,0 +1,60 @@
+"""Whose the number of a Deployment's pods is, and what its owner reads when it is not ours."""
+
+import msgspec
+import pytest
+
+from engine.consensus.cluster.runtime_parameters import Dial
+from engine.core.types import Adjust, Knob, ServiceName
+from engine.remediation.orchestrators.custom_parameters import replicas_dial
+from engine.remediation.orchestrators.kubernetes.rollouts import Rollout
+from engine.remediation.orchestrators.kubernetes.scaling import (
+    Autoscaler,
+    autoscalers_in,
+    objection_to_scaling,
+    scaling_patch,
+)
+from engine.remediation.orchestrators.kubernetes.state import Deployment, Metadata, Spec
+from engine.remediation.resources.bindings import Kubernetes
+
+ORDERS = Kubernetes("prod", "shop", "orders", most_replicas=4)
+HPA = """{"items": [{"kind": "HorizontalPodAutoscaler", "metadata": {"name": "by-load"}, "spec":
+{"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "orders"}, "minReplicas": 1, "maxReplicas": 6}}]}"""
+
+
+def _turn(old: int, new: int) -> Adjust:
+    return Adjust(ServiceName("orders"), Knob.REPLICAS, str(old), str(new))
+
+
+def _rollout(*, paused: bool = False, **labels: str) -> Rollout:
+    metadata = Metadata("orders", "uid-1", labels=labels)
+    return Rollout(Deployment(metadata, Spec(replicas=2, paused=paused)), (), ())
+
+
+def test_there_is_one_more_up_to_what_its_owner_lets_it_have() -> None:
+    assert replicas_dial(2, most=4) == (Dial(Knob.REPLICAS, "2", ("3",)),)
+    assert replicas_dial(4, most=4) == (Dial(Knob.REPLICAS, "4"),)
+    assert replicas_dial(0, most=4) == replicas_dial(2, most=0) == ()
+
+
+@pytest.mark.parametrize(
+    ("rollout", "action", "autoscalers", "why"),
+    [
+        (_rollout(), _turn(2, 3), (), ""),
+        (_rollout(), _turn(2, 3), None, "connect --rights"),
+        (_rollout(), _turn(2, 3), autoscalers_in(HPA), "sets the number, up to 6"),
+        (_rollout(**{"argocd.argoproj.io/instance": "a"}), _turn(2, 3), (), "Argo CD would undo"),
+        (_rollout(paused=True), _turn(2, 3), (), "rollout status deployment/orders"),
+        (_rollout(paused=True), _turn(3, 2), (), ""),
+    ],
+)
+def test_what_somebody_else_sets_is_refused_with_the_next_step(
+    rollout: Rollout, action: Adjust, autoscalers: tuple[Autoscaler, ...] | None, why: str
+) -> None:
+    said = objection_to_scaling(rollout, action, ORDERS, autoscalers)
+    assert (why in said) if why else not said
+
+
+def test_the_cluster_is_told_which_number_was_meant_to_stand() -> None:
+    patch = scaling_patch(_rollout().deployment, "2", "3")
+    assert {"op": "test", "path": "/spec/replicas", "value": 2} in patch
+    assert msgspec.json.encode(patch[-1]) == b'{"op":"replace","path":"/spec/replicas","value":3}'

@@ -1,0 +1,103 @@
+"""What orchestrators print: read to a stated length and number of parts, and never faster than linear."""
+
+import asyncio
+import json
+import sys
+from xmlrpc.client import dumps
+
+import pytest
+
+from engine.core.io.command_output import MAX_BYTES, MAX_OBJECTS, json_in, objection_to
+from engine.remediation.orchestrators import tools
+from engine.remediation.orchestrators.docker.state import containers_in
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import things_in
+from engine.remediation.orchestrators.kubernetes.rollouts import rollouts_in
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.supervisord.client import MAX_ANSWER_BYTES, said_in
+from tests.parser_limits import assert_held_at_its_limit
+
+
+def listed(item: str, count: int) -> str:
+    return f'{{"items": [{",".join([item] * count)}]}}'
+
+
+def test_as_many_objects_as_are_read_are_read_in_time() -> None:
+    def build(share: float) -> str:
+        return listed('{"kind":"Pod"}', int(MAX_OBJECTS * share) - 2)
+
+    text = build(1.0)
+    assert not objection_to(text)
+    assert len(text) < MAX_BYTES
+    assert_held_at_its_limit(things_in, lambda share: [build(share)])
+
+
+def test_containers_are_read_in_time() -> None:
+    def build(share: float) -> str:
+        state, labels = {"Status": "", "Running": True}, {f"{it}": "" for it in range(100)}
+        it = {"Id": "a", "Name": "b", "Image": "c", "State": state, "Config": {"Labels": labels}}
+        one = json.dumps(it)
+        return f"[{','.join([one] * int(5_000 * share))}]"
+
+    assert_held_at_its_limit(containers_in, build)
+
+
+def test_the_time_for_deployments_grows_with_their_number_alone() -> None:
+    def build(share: float) -> str:
+        made = (("Deployment", ""), ("ReplicaSet", "Deployment"), ("Pod", "ReplicaSet"))
+        items = [
+            {
+                "kind": kind,
+                "spec": {},
+                "metadata": {
+                    "name": f"{at}",
+                    "uid": f"{kind}{at}",
+                    "ownerReferences": [{"uid": f"{owner}{at}"}],
+                },
+            }
+            for at in range(int(2_000 * share))
+            for kind, owner in made
+        ]
+        return json.dumps({"items": items})
+
+    found = rollouts_in(build(0.005))
+    assert [len(it.pods) for it in found.values()] == [1] * 10
+    assert_held_at_its_limit(rollouts_in, build)
+
+
+def test_an_answer_of_supervisord_is_read_in_time() -> None:
+    def build(share: float) -> bytes:
+        count = int((MAX_ANSWER_BYTES * share - 200) / len("<value><i4>1</i4></value>\n"))
+        return dumps(([1] * count,), methodresponse=True).replace("int>", "i4>").encode()
+
+    assert_held_at_its_limit(said_in, build)
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [bytes(MAX_ANSWER_BYTES + 1), b'<!DOCTYPE x [<!ENTITY a "aaaa">]><x>&a;</x>'],
+    ids=["too long", "entities"],
+)
+def test_no_other_answer_is_taken_for_supervisords(answer: bytes) -> None:
+    with pytest.raises(ValueError, match=r"over 2 MiB|words of its own"):
+        said_in(answer)
+
+
+@pytest.mark.parametrize("text", ["[" * 200_000, '{"a":' * 200_000], ids=["lists", "objects"])
+def test_what_is_nested_too_deep_is_refused(text: str) -> None:
+    with pytest.raises(ValueError, match="nested too deep"):
+        json_in(text)
+    assert things_in([text]).dropped == 1
+
+
+@pytest.mark.parametrize(
+    ("program", "why"),
+    [
+        ("import os\nwhile True: os.write(1, bytes(1 << 20))", "64 M"),
+        (f"print('{{}},' * {MAX_OBJECTS + 1})", f"{MAX_OBJECTS:,} are read"),
+    ],
+    ids=["without end", "many objects"],
+)
+def test_a_tool_that_prints_too_much_is_refused(program: str, why: str) -> None:
+    argv = (sys.executable, "-c", program)
+    with pytest.raises(Unreadable, match=why):
+        asyncio.run(tools.run(argv, 60))

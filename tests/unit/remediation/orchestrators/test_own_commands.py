@@ -1,0 +1,130 @@
+"""An owner's command is run as it stands, in time, and only when nobody else can have changed it."""
+
+import os
+import signal
+import time
+from pathlib import Path
+
+import pytest
+
+from engine.remediation.orchestrators import user_commands as running
+from engine.remediation.orchestrators.command_safety import objection_to
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.user_commands import (
+    MAX_OUTPUT_BYTES,
+    TooLong,
+    change,
+    look,
+)
+from engine.remediation.resources.bindings import Command, Within
+from tests.until import until
+
+
+def script(path: Path, text: str) -> str:
+    path.write_text(f"#!/bin/sh\n{text}\n")
+    path.chmod(0o755)
+    return str(path)
+
+
+def ignore(_pid: int) -> None:
+    """Nobody has to remember it."""
+
+
+async def test_a_command_has_a_clean_environment_and_nothing_to_read(tmp_path: Path) -> None:
+    ctl = script(tmp_path / "ctl", f'{{ env; pwd; cat; echo "$1"; }} >{tmp_path}/seen')
+
+    assert await change((ctl, "$(id); a b"), 10, ignore) == 0
+
+    *environment, folder, argument = (tmp_path / "seen").read_text().splitlines()
+    names = {line.partition("=")[0] for line in environment}
+    assert names <= {"PATH", "HOME", "LANG", "PWD", "SHLVL", "_", "OLDPWD"}
+    assert (folder, argument) == ("/", "$(id); a b")
+
+
+async def test_what_a_restart_leaves_running_lives_on_and_is_not_waited_for(tmp_path: Path) -> None:
+    """The service inherits the command's output: it must neither hang us nor die of it."""
+    service = "while sleep 0.05; do echo alive || exit 1; done"
+    ctl = script(tmp_path / "ctl", f"({service}) & echo $! >{tmp_path}/pid; echo started")
+    began_s = time.monotonic()
+
+    assert await change((ctl,), 30, ignore) == 0
+
+    assert time.monotonic() - began_s < 20
+    pid = int((tmp_path / "pid").read_text())
+    started = running.start_of(pid)
+    assert not await running.ended_within(pid, 0.3)
+    assert running.start_of(pid) == started != ("", 0)
+    os.killpg(os.getpgid(pid), signal.SIGKILL)
+
+
+async def test_a_command_that_hangs_is_ended_with_all_that_it_started(tmp_path: Path) -> None:
+    ctl = script(tmp_path / "ctl", f"sleep 600 & echo $! >{tmp_path}/pid; wait")
+    hangs = Command((ctl,), (ctl,), within_s=Within(status=0.5))
+
+    with pytest.raises(TooLong, match=r"took over 0.5 s"):
+        await change((ctl,), 0.5, ignore)
+    first = int((tmp_path / "pid").read_text())
+    with pytest.raises(Unreadable, match=r"took over 0.5 s"):
+        await look(hangs)
+    second = int((tmp_path / "pid").read_text())
+
+    await until(lambda: not any(_runs(pid) for pid in (first, second)))
+
+
+def _runs(pid: int) -> bool:
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except OSError:
+        return False
+
+
+async def test_of_an_endless_answer_only_the_beginning_is_kept(tmp_path: Path) -> None:
+    ctl = script(tmp_path / "ctl", "echo pid $$; head -c 3000000 /dev/zero | tr '\\0' x")
+
+    seen = await look(Command((ctl,), (ctl,)))
+
+    assert seen.alive
+    assert seen.pid
+    assert len(seen.run) < MAX_OUTPUT_BYTES
+
+
+def test_what_others_could_have_changed_is_not_run(tmp_path: Path) -> None:
+    ctl = script(tmp_path / "ctl", "true")
+    open_folder = tmp_path / "open"
+    open_folder.mkdir()
+    inside = script(open_folder / "ctl", "true")
+    link = tmp_path / "link"
+    link.symlink_to(inside)
+
+    assert not objection_to((ctl, "restart"))
+    assert not objection_to(("/bin/sh", ctl))
+    assert not objection_to(("/bin/sh", "-c", "true"))
+    open_folder.chmod(0o1777)
+    assert not objection_to((inside,))
+    open_folder.chmod(0o777)
+    for argv in (
+        (inside,),
+        (str(link),),
+        ("/bin/sh", "-x", inside),
+        ("/usr/bin/env", "A=b", inside),
+    ):
+        assert objection_to(argv) == (
+            f"others can write {open_folder}; run: chmod go-w {open_folder}"
+        )
+    assert "no absolute path" in objection_to(("/bin/sh", "ctl"))
+    assert "is no file" in objection_to((str(tmp_path),))
+    Path(ctl).chmod(0o644)
+    assert f"chmod +x {ctl}" in objection_to((ctl,))
+
+
+async def test_it_is_checked_again_before_each_run(tmp_path: Path) -> None:
+    ctl = script(tmp_path / "ctl", f"touch {tmp_path}/ran")
+    Path(ctl).chmod(0o777)
+
+    with pytest.raises(PermissionError, match="others can write"):
+        await change((ctl,), 5, ignore)
+    with pytest.raises(Unreadable, match="others can write") as refused:
+        await look(Command((ctl,), (ctl,)))
+
+    assert refused.value.mend == f"chmod go-w {ctl}"
+    assert not (tmp_path / "ran").exists()

@@ -1,0 +1,65 @@
+"""Whatever an orchestrator's folder lacks is noticed here, before anybody needs it."""
+
+import inspect
+from importlib import import_module
+from pathlib import Path
+from typing import get_args
+
+import pytest
+
+from engine.remediation.orchestrators import registry
+from engine.remediation.orchestrators.base_binding import Bound
+from engine.remediation.orchestrators.registry import ORCHESTRATORS, PARTS
+from engine.remediation.resources.bindings import Command, LocalBinding
+
+BINDINGS = [it for it in get_args(LocalBinding) if it is not Command]
+
+
+def _folder(kind: type[Bound]) -> str:
+    return kind.__module__.split(".")[-2]
+
+
+def test_each_orchestrator_has_a_binding_and_a_place_in_the_registry() -> None:
+    assert {_folder(it) for it in BINDINGS} == set(ORCHESTRATORS)
+
+
+def test_no_folder_lacks_a_part() -> None:
+    folders = [it.parent for it in Path(registry.__file__).parent.glob("*/__init__.py")]
+    needed = [it / f"{part}.py" for it in folders if it.name != "command" for part in PARTS]
+
+    assert needed
+    assert [f"{it.parent.name}/{it.name}" for it in needed if not it.exists()] == []
+
+
+def _parts(kind: type[Bound]) -> dict[str, list[str]]:
+    """What the engine asks of the folder of ``kind``."""
+    is_alone = kind.read_with is Bound.read_with
+    grows = kind.most_runs is not Bound.most_runs
+    # Journals are followed for all units in one process.
+    has_log = kind.keeps_log and _folder(kind) != "systemd"
+    return {
+        "find": ["questions"],
+        "read": ["look" if is_alone else "source"],
+        "change": ["change", *(["replicas", "scale"] if grows else [])],
+        "rights": ["rights"],
+        "logs": ["follow"] if has_log else [],
+    }
+
+
+@pytest.mark.parametrize("kind", BINDINGS, ids=lambda it: it.__name__)
+def test_a_folder_has_all_parts_as_the_registry_describes_them(kind: type[Bound]) -> None:
+    protocols = {
+        "find": registry.Finds,
+        "read": registry.Reads,
+        "change": registry.Changes,
+        "rights": registry.Needs,
+        "logs": registry.Follows,
+    }
+    for part, functions in _parts(kind).items():
+        for function in functions:
+            module = import_module(f"engine.remediation.orchestrators.{_folder(kind)}.{part}")
+            has = inspect.signature(getattr(module, function))
+            wanted = inspect.signature(getattr(protocols[part], function))
+            assert len(has.parameters) == len(wanted.parameters) - 1, (part, function)
+            is_awaited = inspect.iscoroutinefunction(getattr(protocols[part], function))
+            assert inspect.iscoroutinefunction(getattr(module, function)) == is_awaited

@@ -1,0 +1,139 @@
+"""What a status command prints, and what supervisord answers, as people's machines really have it."""
+
+import pytest
+
+from engine.core.lifecycle import Phase, Who
+from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.status_parsing import (
+    end_before,
+    look_from_command,
+    look_from_supervisord,
+    pid_in,
+    release_in,
+)
+
+
+@pytest.mark.parametrize(
+    ("output", "pid"),
+    [
+        ("1234\n", 1234),
+        ("pid 1234", 1234),
+        ("MainPID=1234\nActiveState=active", 1234),
+        ("   Main PID: 1234 (java)", 1234),
+        ("running, PID: 1234", 1234),
+        ("nginx (pid  1234) is running...", 1234),
+        ("apache2 is running (pids 1234 1235).", 1234),
+        ('{"state": "up", "pid": 1234}', 1234),
+        ("legacy start/running, process 1234", 1234),
+        ("ppid 1\n", 0),
+        ("ControlPID=0\nMainPID=0", 0),
+        ("running since 12:30, 5 workers", 0),
+        ("", 0),
+    ],
+)
+def test_a_process_is_found_in_what_is_printed(output: str, pid: int) -> None:
+    assert pid_in(output) == pid
+
+
+@pytest.mark.parametrize(
+    ("output", "release"),
+    [
+        ("pid 1\nrelease=1.4.2\n", "1.4.2"),
+        ("Version: registry/app@sha256:ab+1", "registry/app@sha256:ab+1"),
+        ('version: "1.4.2"\r\n', "1.4.2"),
+        ("release=--force", ""),
+        ("release=1;reboot", ""),
+        ("release=$(reboot)", ""),
+        ("release=" + "1" * 65, ""),
+        ("the release=1.4.2 runs", ""),
+    ],
+)
+def test_a_release_is_a_line_of_its_own_and_can_be_no_option(output: str, release: str) -> None:
+    assert release_in(output) == release
+
+
+def test_exit_codes_mean_what_init_scripts_mean_by_them() -> None:
+    assert look_from_command(0, "pid 7", {7: ("100", 5_000)}).started_ms == 5_000
+    assert not look_from_command(3, "pid 7", {}).alive
+    with pytest.raises(Unreadable, match="ended with 4"):
+        look_from_command(4, "", {})
+
+
+@pytest.mark.parametrize(
+    ("state", "pid", "exitstatus", "spawnerr", "alive", "ended"),
+    [
+        ("RUNNING", 7, 0, "", True, ""),
+        ("STARTING", 7, 0, "", True, ""),
+        ("STARTING", 0, 0, "", False, "code 0"),
+        ("EXITED", 0, 1, "", False, "code 1"),
+        ("EXITED", 0, -1, "", False, "signal"),
+        ("EXITED", 0, -9, "", False, "signal 9"),
+        ("BACKOFF", 0, 0, "Exited too quickly (process log may…)", False, "exited too quickly"),
+        ("FATAL", 0, 0, "can't find command '/x'", False, "could not start"),
+    ],
+)
+def test_supervisords_states_are_told(
+    state: str, pid: int, exitstatus: int, spawnerr: str, alive: bool, ended: str
+) -> None:
+    info = {"statename": state, "pid": pid, "start": 5, "exitstatus": exitstatus}
+
+    look = look_from_supervisord({**info, "spawnerr": spawnerr})
+
+    assert (look.alive, look.exit, look.started_ms) == (alive, ended, 5_000)
+
+
+@pytest.mark.parametrize(
+    ("state", "spawnerr", "phase"),
+    [
+        ("EXITED", "", Phase.ENDED),
+        ("EXITED", "Bad exit code 3", Phase.NONE),
+        ("BACKOFF", "Exited too quickly (process log may…)", Phase.RETRYING),
+        ("FATAL", "Exited too quickly (process log may…)", Phase.NONE),
+    ],
+)
+def test_supervisord_tells_who_is_done_and_whom_it_starts_again(
+    state: str, spawnerr: str, phase: Phase
+) -> None:
+    info = {"statename": state, "start": 5, "stop": 9, "spawnerr": spawnerr}
+    look = look_from_supervisord(info)
+    assert (look.phase, look.ended_ms) == (phase, 9_000)
+
+
+LOG = """2026-12-22 02:47:25,619 INFO spawned: 'api' with pid 10
+2026-12-22 02:48:25,619 WARN exited: api (terminated by SIGKILL; not expected)
+2026-12-22 02:48:26,619 INFO spawned: 'api' with pid 11
+2026-12-22 02:48:40,619 WARN exited: cron (exit status 3; not expected)
+2026-12-22 02:49:25,619 INFO waiting for api to stop
+2026-12-22 02:49:26,619 WARN stopped: api (terminated by SIGTERM)
+2026-12-22 02:49:26,719 INFO spawned: 'api' with pid 12
+2026-12-22 02:50:26,719 INFO exited: api (exit status 0; expected)
+2026-12-22 02:50:27,719 INFO spawned: 'api' with pid 13
+2026-12-22 02:51:27,719 WARN exited: api (terminated by SIGSEGV (core dumped); not expected)
+2026-12-22 02:51:28,719 INFO gave up: api entered FATAL state, too many start retries too quickly
+2026-12-22 02:52:28,719 INFO spawned: 'api' with pid 14
+"""
+
+
+@pytest.mark.parametrize(
+    ("pid", "by", "how"),
+    [
+        (10, None, ""),
+        (11, Who.ORCHESTRATOR, "signal 9"),
+        (12, Who.PERSON, "signal 15"),
+        (13, Who.ORCHESTRATOR, "code 0"),
+        (14, Who.PERSON, "signal 11"),
+        (99, None, ""),
+    ],
+)
+def test_supervisords_log_tells_who_had_the_run_before_end(
+    pid: int, by: Who | None, how: str
+) -> None:
+    assert end_before(pid, "api", LOG) == (by, how)
+
+
+def test_what_never_ran_has_no_start_and_what_supervisord_does_not_know_is_not_called_dead() -> (
+    None
+):
+    assert look_from_supervisord({"statename": "STOPPED"}).exit == "never started"
+    with pytest.raises(Unreadable, match="UNKNOWN"):
+        look_from_supervisord({"statename": "UNKNOWN"})

@@ -1,0 +1,141 @@
+"""What systemd prints, as it printed it."""
+
+import pytest
+
+from engine.core.lifecycle import Phase
+from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.remediation.orchestrators.systemd.state import (
+    ENDED_WELL,
+    STOPPING,
+    ended_by_itself,
+    last_exit_in,
+    look_from_systemd,
+    units_in,
+)
+
+BOOTED_MS = 1_000_000
+RUNS = """MainPID=106
+Result=success
+NRestarts=1
+ExecMainStartTimestampMonotonic=11810357086
+ExecMainExitTimestampMonotonic=0
+ExecMainCode=0
+ExecMainStatus=0
+LoadState=loaded
+ActiveState=active
+SubState=running
+ActiveExitTimestampMonotonic=11810097530
+InvocationID=953c571d57694316af07f110a76da229
+"""
+FAILED = """MainPID=0
+Result=exit-code
+NRestarts=3
+ExecMainStartTimestampMonotonic=5000
+ExecMainExitTimestampMonotonic=6000
+ExecMainCode=1
+ExecMainStatus=7
+LoadState=loaded
+ActiveState=failed
+SubState=failed
+ActiveExitTimestampMonotonic=6100
+InvocationID=a
+"""
+
+
+def look(shown: str) -> Look:
+    (unit,) = units_in(shown)
+    return look_from_systemd("web", unit, BOOTED_MS)
+
+
+def test_a_run_is_named_by_its_invocation() -> None:
+    assert look(RUNS) == Look(
+        alive=True,
+        run="953c571d57694316af07f110a76da229",
+        pid=106,
+        started_ms=12_810_357,
+        restarts=1,
+    )
+    assert len(units_in(RUNS + "\n" + FAILED)) == 2
+
+
+@pytest.mark.parametrize(
+    ("changes", "exit_", "on_purpose"),
+    [
+        ({}, "code 7", False),
+        ({"ExecMainCode=1": "ExecMainCode=2", "Status=7": "Status=11"}, "signal 11", False),
+        ({"Result=exit-code": "Result=oom-kill"}, "out of memory", False),
+        (
+            {"Result=exit-code": "Result=start-limit-hit"},
+            "code 7, started too often, so systemd gave up",
+            False,
+        ),
+        ({"ExecMainCode=1": "ExecMainCode=0", "exit-code": "resources"}, "resources", False),
+        # Left to itself it was active until it had ended, stopped by somebody it was not.
+        ({"ActiveState=failed": "ActiveState=inactive"}, "code 7", False),
+        ({"ActiveState=failed": "ActiveState=inactive", "=6100": "=5900"}, "code 7", True),
+        ({"ActiveState=failed": "ActiveState=inactive", "InvocationID=a": ""}, "code 7", True),
+        ({"ActiveState=failed": "ActiveState=activating"}, "code 7", False),
+    ],
+)
+def test_an_end_is_told_with_its_reason(
+    changes: dict[str, str], exit_: str, on_purpose: bool
+) -> None:
+    shown = FAILED
+    for before, after in changes.items():
+        assert before in shown
+        shown = shown.replace(before, after)
+
+    seen = look(shown)
+
+    assert (seen.alive, seen.exit, seen.on_purpose) == (False, exit_, on_purpose)
+
+
+@pytest.mark.parametrize(
+    ("changes", "phase"),
+    [
+        ({}, Phase.NONE),
+        ({"ActiveState=failed": "ActiveState=activating"}, Phase.RETRYING),
+        ({"Status=7": "Status=0", "exit-code": "success"}, Phase.ENDED),
+        # Who says when he is ready to serve has broken when he ends by himself.
+        (
+            {"Status=7": "Status=0", "exit-code": "success", "LoadState": "Type=notify\nLoadState"},
+            Phase.NONE,
+        ),
+    ],
+)
+def test_systemd_tells_who_is_done_and_whom_it_starts_again(
+    changes: dict[str, str], phase: Phase
+) -> None:
+    shown = FAILED
+    for before, after in changes.items():
+        shown = shown.replace(before, after)
+    assert look(shown).phase is phase
+
+
+def test_the_journal_knows_whether_somebody_ordered_a_stop() -> None:
+    ended, ordered = (f'{{"MESSAGE_ID":"{it}"}}\n' for it in (ENDED_WELL, STOPPING))
+    assert ended_by_itself(ended)
+    assert not ended_by_itself(ordered + ended)
+    assert not ended_by_itself("")
+
+
+@pytest.mark.parametrize("state", ["not-found", "masked", "bad-setting"])
+def test_a_unit_that_cannot_run_is_named_with_the_command_that_tells_more(state: str) -> None:
+    with pytest.raises(Unreadable, match=state) as caught:
+        look(FAILED.replace("=loaded", f"={state}"))
+    assert caught.value.mend == "systemctl status web"
+
+
+@pytest.mark.parametrize(
+    ("journal", "how"),
+    [
+        ('{"EXIT_CODE":"killed","EXIT_STATUS":"9","UNIT":"web.service"}\n', "signal 9"),
+        ('{"EXIT_CODE":"exited","EXIT_STATUS":"1"}\n', "code 1"),
+        (f'{{"MESSAGE_ID":"{ENDED_WELL}"}}\n', "code 0"),
+        ("", ""),
+        ("No journal files were opened due to insufficient permissions.\n", ""),
+        ('{"EXIT_CODE":["killed"]}\n', ""),
+    ],
+)
+def test_the_journal_knows_how_a_run_ended(journal: str, how: str) -> None:
+    assert last_exit_in(journal) == how

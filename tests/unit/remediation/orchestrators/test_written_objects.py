@@ -1,0 +1,28 @@
+"""Quantities and files of settings, as people write them."""
+
+import pytest
+
+from engine.remediation.orchestrators.kubernetes.value_parsing import amount, can_be_read
+
+
+@pytest.mark.parametrize(
+    ("text", "number"), [("500m", 0.5), ("2", 2.0), ("8Gi", 8.0 * 1_024**3), ("much", 0.0)]
+)
+def test_a_quantity_is_a_number(text: str, number: float) -> None:
+    assert amount(text) == number
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "is_good"),
+    [
+        ("a.json", '{"sink": glog}', False),
+        ("a.json", '// remark\n{"sink": 1}', True),
+        ("a.yaml", "a: b: c", False),
+        ("a.yaml", "a: {{ value }}: c", True),
+        ("a.yml", "a: &a [1]\n---\nb: 2", True),
+        ("a.yml", "", True),
+        ("Corefile", "a: b: c", True),
+    ],
+)
+def test_a_file_is_what_its_name_says(name: str, text: str, is_good: bool) -> None:
+    assert can_be_read(name, text) is is_good

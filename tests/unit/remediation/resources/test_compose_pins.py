@@ -1,0 +1,82 @@
+"""What Compose is told when a release is rolled back."""
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from engine.remediation.orchestrators.docker.pins import (
+    Definition,
+    Project,
+    changed_services,
+    command,
+    file_of,
+    pin_to,
+    pins_of,
+)
+from engine.remediation.orchestrators.docker.state import (
+    PROJECT,
+    RELEASE,
+    SERVICE,
+    Config,
+    Container,
+    State,
+)
+
+PINS = Path("/var/lib/pins/shop.json")
+LABELS = {
+    PROJECT: "shop",
+    "com.docker.compose.project.working_dir": "/srv/shop",
+    "com.docker.compose.project.config_files": f"/srv/shop/a.yaml,/srv/shop/b.yaml,{PINS}",
+    "com.docker.compose.project.environment_file": "/srv/shop/prod.env",
+}
+
+
+def of_service(service: str, **labels: str) -> Container:
+    config = Config("sha256:abc", {SERVICE: service, **labels})
+    return Container("a" * 64, f"/{service}", "sha256:abc", State("running", True), config=config)
+
+
+def test_its_owners_files_are_used_as_he_used_them() -> None:
+    assert command(("docker", "compose"), LABELS, PINS) == (
+        *("docker", "compose", "--project-name", "shop", "--project-directory", "/srv/shop"),
+        *("--env-file", "/srv/shop/prod.env", "--file", "/srv/shop/a.yaml"),
+        *("--file", "/srv/shop/b.yaml"),
+    )
+
+
+def test_what_was_rolled_back_stays_so_when_another_service_is() -> None:
+    pins = pins_of([of_service("api", **{RELEASE: "1.0@abc"}), of_service("db")])
+    assert pins == {"api": pin_to("sha256:abc", "1.0@abc")}
+    assert msgspec.json.decode(file_of(pins)) == {
+        "services": {
+            "api": {
+                "image": "sha256:abc",
+                "labels": {RELEASE: "1.0@abc"},
+                "pull_policy": "never",
+            }
+        }
+    }
+
+
+def test_only_what_would_be_made_anew_besides_stands_against_it() -> None:
+    said = b'{"services":{"api":{"depends_on":{"db":{}}},"db":{"depends_on":{"disk":{}}},"web":{}}}'
+    needed = msgspec.json.decode(said, type=Project).needed_by("api")
+    label = "com.docker.compose.config-hash"
+    containers = [of_service(name, **{label: "old"}) for name in ("api", "db", "web")]
+
+    assert needed == ["api", "db", "disk"]
+    assert changed_services("api old\ndb new\nweb new\n", needed, containers) == ["db"]
+
+
+@pytest.mark.parametrize(
+    ("said", "what"),
+    [
+        (b'{"ports":[{"target":80,"published":"8080"}]}', "port 8080 of this machine"),
+        (b'{"container_name":"api"}', "the name api"),
+        (b'{"network_mode":"service:db"}', "its network"),
+        (b'{"ports":[{"target":80},{"target":81,"published":"8000-8010"}]}', ""),
+    ],
+)
+def test_what_two_containers_cannot_have_is_named(said: bytes, what: str) -> None:
+    assert msgspec.json.decode(said, type=Definition).is_alone == what

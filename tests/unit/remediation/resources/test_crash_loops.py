@@ -1,0 +1,101 @@
+"""One run for all tries of a loop, and only for those."""
+
+from msgspec.structs import replace
+
+from engine.core.lifecycle import Phase, Who
+from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.resources.crash_loops import Tries, counted, judge
+
+
+def runs(number: int, at_ms: int, *, alive: bool = True, release: str = "1") -> Look:
+    """The run after ``number`` restarts by the orchestrator."""
+    how = "" if alive else "code 7"
+    return Look(alive, f"run {number}", 100 + number, at_ms, release, how, restarts=number)
+
+
+def test_one_restart_is_another_run_and_more_are_a_loop_of_the_first() -> None:
+    tries: Tries | None = None
+    told = []
+    for look, now_ms in [
+        (runs(0, 0), 50_000),
+        (runs(1, 51_000), 51_500),
+        (runs(2, 52_000, alive=False), 52_500),
+        (runs(3, 53_000), 53_500),
+    ]:
+        tries, seen = judge(tries, look, now_ms)
+        told.append((seen.alive, seen.run, seen.exit))
+
+    assert told == [
+        (True, "run 0", ""),
+        (True, "run 1", ""),
+        (False, "run 1", "code 7, restarted 2 times"),
+        (False, "run 1", "ended, restarted 3 times"),
+    ]
+    _, steady = judge(tries, runs(3, 53_000), 63_000)
+    assert (steady.alive, steady.run) == (True, "run 3")
+
+
+def test_a_restart_by_hand_and_another_release_end_a_loop() -> None:
+    tries, _ = judge(None, runs(0, 0), 1_000)
+    tries, looping = judge(tries, runs(4, 2_000), 2_500)
+    assert not looping.alive
+
+    for other in (runs(0, 3_000), runs(5, 3_000, release="2")):
+        assert judge(tries, other, 3_500)[1] == other
+
+
+def test_a_loop_is_one_however_long_its_orchestrator_pauses() -> None:
+    """Kubernetes waits up to five minutes: 10 s, 20 s, 40 s, …"""
+    tries, now_ms, seen = None, 0, runs(0, 0)
+    for number, pause_s in enumerate((10, 20, 40, 80, 160, 300)):
+        for second in range(pause_s):
+            now_ms += 1_000
+            tries, seen = judge(tries, runs(number, now_ms - 1_000, alive=second < 1), now_ms)
+            assert number < 2 or (seen.alive, seen.run) == (False, "run 1")
+
+
+def test_a_try_that_lives_less_than_the_pause_before_it_is_not_steady() -> None:
+    """A program that leaks ends a minute after each start, and Kubernetes waits longer and longer."""
+    tries, ended_ms, seen = None, 0, runs(0, 0)
+    for number, pause_s in enumerate((0, 10, 20, 40, 80, 160, 300, 300)):
+        started_ms = ended_ms + 1_000 * pause_s
+        for now_ms in range(ended_ms, started_ms, 10_000):
+            tries, seen = judge(tries, runs(number - 1, started_ms, alive=False), now_ms)
+        look = replace(runs(number, started_ms), ended_ms=ended_ms)
+        for now_ms in range(started_ms, started_ms + 60_000, 10_000):
+            tries, seen = judge(tries, look, now_ms)
+        ended_ms = started_ms + 60_000
+    assert not seen.alive
+
+
+def test_who_ends_well_and_is_run_again_is_in_no_loop() -> None:
+    tries: Tries | None = None
+    for number in range(5):
+        look = replace(runs(number, 1_000 * number), last_exit="code 0")
+        tries, seen = judge(tries, look, 1_000 * number + 500)
+        assert seen == look
+
+
+def test_what_supervisord_starts_again_is_counted_for_it() -> None:
+    before = counted(None, runs(0, 0))
+    for number, by in enumerate((Who.ORCHESTRATOR, Who.ORCHESTRATOR, Who.PERSON)):
+        look = replace(runs(0, 0), run=f"try {number}", replaced_by=by, last_exit="signal 9")
+        before = counted(before, look)
+        assert counted(before, replace(look, replaced_by=None, last_exit="")) == before
+        assert before.restarts == (number + 1 if by is Who.ORCHESTRATOR else 0)
+
+
+def test_a_loop_has_ended_when_its_orchestrator_starts_nothing_more() -> None:
+    tries, _ = judge(None, runs(0, 0), 1_000)
+    tries, looping = judge(tries, runs(4, 2_000), 2_500)
+    ended = replace(runs(4, 2_000, alive=False), ended_ms=3_000)
+
+    phases = [looping.phase, *(judge(tries, ended, now_ms)[1].phase for now_ms in (4_000, 6_000))]
+
+    assert phases == [Phase.RETRYING, Phase.RETRYING, Phase.NONE]
+
+
+def test_restarts_that_are_far_apart_are_no_loop() -> None:
+    tries, _ = judge(None, runs(0, 0), 1_000)
+    tries, _ = judge(tries, runs(1, 100_000), 100_500)
+    assert judge(tries, runs(2, 200_000), 200_500)[1].alive

@@ -1,0 +1,251 @@
+"""A run in one file and back: whole, for its owner alone, and nothing that it may not be."""
+
+import gzip
+import io
+import sqlite3
+import tarfile
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from engine.consensus.effects import Renounced
+from engine.consensus.vote_log import VoteLog
+from engine.core.codec import Malformed
+from engine.core.paths import RunPaths
+from engine.server.data_dir.archive import HEADING, Heading
+from engine.server.data_dir.backup import back_up
+from engine.server.data_dir.restore import restore
+from tests.fleet.stored import FORMATS, unpacked
+
+MADE_MS = 1_766_000_000_000
+LATER_MS = MADE_MS + 5_000
+
+
+def silent(_done: int, _total: int) -> None:
+    """Nobody watches."""
+
+
+@pytest.fixture
+def run(tmp_path: Path) -> RunPaths:
+    """A run that was killed with an incident open, its databases' last words in their logs."""
+    return RunPaths(unpacked(FORMATS[0], tmp_path) / "run")
+
+
+@pytest.fixture
+def backup(run: RunPaths, tmp_path: Path) -> Path:
+    file = tmp_path / "a.backup"
+    back_up(run, file, MADE_MS, silent)
+    return file
+
+
+def count(path: Path) -> int:
+    database = sqlite3.connect(path)
+    try:
+        (found,) = database.execute("SELECT count(*) FROM entries").fetchone()
+        return int(found)
+    finally:
+        database.close()
+
+
+def test_what_comes_back_is_what_there_was_but_for_views_that_are_left(
+    run: RunPaths, backup: Path, tmp_path: Path
+) -> None:
+    found = restore(backup, tmp_path / "new", LATER_MS, silent)
+
+    new = RunPaths(tmp_path / "new")
+    assert (found.entries, found.open_incidents, found.lost_actions) == (6, 1, 0)
+    assert count(new.engine_ledger) == count(run.engine_ledger) == 6
+    for name in ("genesis.json", "secrets/operator.key", "keys/actuator.pub", "settings.toml"):
+        assert (new.root / name).read_bytes() == (run.root / name).read_bytes()
+        assert (new.root / name).stat().st_mode == (run.root / name).stat().st_mode
+    for agent in new.agents.iterdir():
+        log = VoteLog(agent / "votes", may_begin=False)
+        log.close()
+        assert log.records[-1] == Renounced(LATER_MS)
+    assert not list(new.root.rglob("*.err"))
+    assert new.secrets.stat().st_mode & 0o777 == 0o700
+
+
+def test_a_backup_is_for_its_owner_alone_and_replaces_an_older_one(
+    run: RunPaths, backup: Path
+) -> None:
+    before = backup.read_bytes()
+
+    back_up(run, backup, MADE_MS + 1, silent)
+
+    assert backup.stat().st_mode & 0o777 == 0o600
+    assert backup.read_bytes() != before
+
+
+def test_what_is_interrupted_leaves_nothing(run: RunPaths, backup: Path, tmp_path: Path) -> None:
+    def interrupt(done: int, total: int) -> None:
+        if done > total // 2:
+            raise KeyboardInterrupt
+
+    before = sorted(tmp_path.iterdir())
+    with pytest.raises(KeyboardInterrupt):
+        back_up(run, tmp_path / "b.backup", MADE_MS, interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        restore(backup, tmp_path / "new", LATER_MS, interrupt)
+
+    assert sorted(tmp_path.iterdir()) == before
+
+
+def test_a_ledger_that_is_written_meanwhile_stays_as_it_was(run: RunPaths, tmp_path: Path) -> None:
+    writer = sqlite3.connect(run.engine_ledger, isolation_level=None)
+
+    def write(_done: int, _total: int) -> None:
+        writer.execute("INSERT OR REPLACE INTO meta VALUES ('later', x'00')")
+
+    back_up(run, tmp_path / "b.backup", MADE_MS, write)
+    restore(tmp_path / "b.backup", tmp_path / "new", LATER_MS, silent)
+
+    found = sqlite3.connect(tmp_path / "new/engine/ledger.sqlite")
+    names = {name for (name,) in found.execute("SELECT name FROM meta")}
+    found.close()
+    writer.close()
+    assert "genesis" in names
+    assert "later" not in names
+
+
+@pytest.mark.parametrize(
+    ("target", "why"),
+    [
+        ("run/a.backup", "lies in the run itself"),
+        ("nowhere/a.backup", "no such folder"),
+        ("run", "this is a folder"),
+        ("mine.toml", "no backup"),
+    ],
+)
+def test_no_other_place_is_written_over(run: RunPaths, target: str, why: str) -> None:
+    with pytest.raises(Malformed, match=why):
+        back_up(run, run.root.parent / target, MADE_MS, silent)
+
+
+def test_a_full_disk_is_told_before_anything_is_written(
+    run: RunPaths, backup: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class Usage(msgspec.Struct):
+        free: int = 1 << 20
+
+    monkeypatch.setattr("engine.server.data_dir.backup.shutil.disk_usage", lambda _: Usage())
+
+    with pytest.raises(Malformed, match="1 MiB are free"):
+        back_up(run, tmp_path / "b.backup", MADE_MS, silent)
+    with pytest.raises(Malformed, match="1 MiB are free"):
+        restore(backup, tmp_path / "new", LATER_MS, silent)
+
+
+def test_a_run_is_restored_into_a_new_folder_only(
+    run: RunPaths, backup: Path, tmp_path: Path
+) -> None:
+    (tmp_path / "empty").mkdir()
+
+    with pytest.raises(Malformed, match="not empty"):
+        restore(backup, run.root, LATER_MS, silent)
+    restore(backup, tmp_path / "empty", LATER_MS, silent)
+
+    assert RunPaths(tmp_path / "empty").genesis.is_file()
+
+
+def test_a_clock_that_is_behind_the_backup_is_refused(backup: Path, tmp_path: Path) -> None:
+    with pytest.raises(Malformed, match="set the clock first"):
+        restore(backup, tmp_path / "new", MADE_MS, silent)
+
+
+# --- archives that are none, or not whole ---------------------------------------------------------
+
+
+def cut(data: bytes) -> bytes:
+    return data[: len(data) // 2]
+
+
+def flipped(data: bytes) -> bytes:
+    middle = len(data) // 2
+    return data[:middle] + bytes([data[middle] ^ 1]) + data[middle + 1 :]
+
+
+def without_end(data: bytes) -> bytes:
+    return data[:-8]
+
+
+@pytest.mark.parametrize("damage", [cut, flipped, without_end])
+def test_a_damaged_backup_is_refused_whole(
+    backup: Path, tmp_path: Path, damage: Callable[[bytes], bytes]
+) -> None:
+    backup.write_bytes(damage(backup.read_bytes()))
+
+    with pytest.raises(Malformed, match="damaged"):
+        restore(backup, tmp_path / "new", LATER_MS, silent)
+
+    assert not (tmp_path / "new").exists()
+
+
+def archive(*members: tarfile.TarInfo, **changes: int) -> bytes:
+    """A backup that says the right thing of itself, and holds these."""
+    given = {"format": 1, "agents": 5, "made_ms": MADE_MS, "files": len(members), "size": 1}
+    heading = Heading(name="x", cluster="", run="/x", **(given | changes))
+    data = msgspec.json.encode(heading)
+    first = tarfile.TarInfo(HEADING)
+    first.size = len(data)
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w") as it:
+        it.addfile(first, io.BytesIO(data))
+        for member in members:
+            it.addfile(member, io.BytesIO(b"x" * member.size))
+    return gzip.compress(buffer.getvalue(), mtime=0)
+
+
+def link() -> tarfile.TarInfo:
+    member = tarfile.TarInfo("secrets")
+    member.type, member.linkname = tarfile.SYMTYPE, "/etc"
+    return member
+
+
+@pytest.mark.parametrize("name", ["../out", "/out", "a/../../out", "."])
+def test_no_file_is_written_outside_of_the_new_folder(tmp_path: Path, name: str) -> None:
+    (tmp_path / "a.backup").write_bytes(archive(tarfile.TarInfo(name)))
+
+    with pytest.raises(Malformed, match="belongs in no run's folder"):
+        restore(tmp_path / "a.backup", tmp_path / "new", LATER_MS, silent)
+
+    assert [path.name for path in tmp_path.iterdir()] == ["a.backup"]
+
+
+@pytest.mark.parametrize(
+    ("data", "why"),
+    [
+        (b"", "no backup"),
+        (b"hello", "no backup"),
+        (gzip.compress(b"hello", mtime=0), "damaged"),
+        (archive(link()), "belongs in no run's folder"),
+        (archive(format=2), "newer release"),
+        (archive(files=3), "damaged"),
+    ],
+    ids=["empty", "text", "other", "link", "newer", "short"],
+)
+def test_what_is_no_backup_is_refused(tmp_path: Path, data: bytes, why: str) -> None:
+    (tmp_path / "a.backup").write_bytes(data)
+
+    with pytest.raises(Malformed, match=why):
+        restore(tmp_path / "a.backup", tmp_path / "new", LATER_MS, silent)
+
+
+def test_an_agent_whose_votes_or_ledger_are_damaged_keeps_nobody_from_a_restore(
+    run: RunPaths, tmp_path: Path
+) -> None:
+    detection, diagnosis = run.agents / "detection-1", run.agents / "diagnosis-1"
+    votes = bytearray((detection / "votes").read_bytes())
+    votes[60] ^= 1
+    (detection / "votes").write_bytes(votes)
+    other = sqlite3.connect(diagnosis / "ledger.sqlite", isolation_level=None)
+    other.execute("UPDATE entries SET chain = zeroblob(32) WHERE sequence_number = 6")
+    other.close()
+
+    back_up(run, tmp_path / "b.backup", MADE_MS, silent)
+    found = restore(tmp_path / "b.backup", tmp_path / "new", LATER_MS, silent)
+
+    assert found.entries == 6
+    assert (tmp_path / "new/agents/detection-1/votes").read_bytes() == votes

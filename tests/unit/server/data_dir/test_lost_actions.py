@@ -1,0 +1,80 @@
+"""After a restore: what may have been done since the backup is reported as unknown, and not done again."""
+
+from pathlib import Path
+
+import pytest
+
+from engine.core.types import OutcomeKind
+from engine.remediation.actuator.authorization import Order
+from engine.server.data_dir.lost_actions import note_lost_actions
+from tests.court import AGENTS, restart, roll_back
+from tests.unit.remediation.actuator.hands import NOW_MS, Machine, certify, undo_order
+
+UNKNOWN_ONCE = [("Acted", 0, OutcomeKind.UNKNOWN)]
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Machine:
+    return Machine(tmp_path / "journal.sqlite")
+
+
+def note(machine: Machine) -> int:
+    return note_lost_actions(machine.court.council, machine.journal, NOW_MS)
+
+
+async def test_what_was_certified_is_reported_as_unknown_and_not_done(machine: Machine) -> None:
+    order = Order(certify(machine.court, restart()))
+
+    assert note(machine) == 1
+    await machine.restart()
+    await machine.obey(order)
+
+    assert machine.council.outcomes == UNKNOWN_ONCE
+    assert machine.shop.effects == []
+
+
+async def test_what_was_decided_and_is_certified_later_is_not_done(machine: Machine) -> None:
+    machine.court.open()
+    machine.court.decide(restart())
+    machine.court.certify(*AGENTS[:2])
+
+    assert note(machine) == 1
+    machine.court.certify(*AGENTS[2:])
+    certificate = machine.court.attempt.certificate
+    assert certificate is not None
+    await machine.restart()
+    await machine.obey(Order(certificate))
+
+    assert machine.shop.effects == []
+
+
+async def test_what_the_journal_knows_is_told_again(machine: Machine) -> None:
+    """The log may be older than the journal: it lacks the report then."""
+    await machine.obey(Order(certify(machine.court, restart())))
+    machine.council.said.clear()
+
+    assert note(machine) == 1
+    await machine.restart()
+
+    assert machine.council.outcomes == [("Acted", 0, OutcomeKind.DONE)]
+    assert len(machine.shop.effects) == 1
+
+
+async def test_an_undo_that_was_fired_is_not_done_again(machine: Machine) -> None:
+    certificate = certify(machine.court, roll_back())
+    machine.court.act()
+    machine.court.worsen(*AGENTS[:2])
+
+    assert note(machine) == 1
+    await machine.restart()
+    await machine.obey(undo_order(machine.court, certificate))
+
+    assert machine.council.outcomes == [("Undone", 0, OutcomeKind.UNKNOWN)]
+    assert machine.shop.effects == []
+
+
+def test_nothing_is_noted_of_what_has_an_outcome(machine: Machine) -> None:
+    certify(machine.court, restart())
+    machine.court.act()
+
+    assert note(machine) == 0

@@ -1,0 +1,121 @@
+"""What people read, as the teller's board puts it."""
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.consensus.cluster.policy import Handover
+from engine.core.codec import Malformed
+from engine.notify.engine_status import Stage
+from engine.notify.grouping import Board
+from engine.notify.message import Message
+from engine.notify.settings import Orders, Smtp, Tell
+from engine.server.external_monitor.connectivity import others_of
+from engine.server.external_monitor.messages import reason_in, situation_of
+from engine.server.external_monitor.notifier import names_anybody, read_ways
+from engine.server.external_monitor.outage import Outage
+from engine.server.external_monitor.target import Watched
+
+NOW_MS = 1_790_000_000_000
+BEGAN = Outage(1, NOW_MS - 30_000)
+SITE = BEGAN.with_state(site=True, swarm=False, is_told=False, why="status 503")
+SWARM = BEGAN.with_state(site=False, swarm=True, is_told=False, why="")
+BOTH = SWARM.with_state(site=True, swarm=True, is_told=False, why="no answer in time")
+
+
+def message_of(*outages: Outage) -> Message:
+    """The one that stands after ``outages`` came one after the other."""
+    board, messages = Board(), list[Message]()
+    for second, outage in enumerate(outages):
+        now_ms = NOW_MS + 1_000 * second
+        messages = board.step(situation_of(outage, "shop", "ab", now_ms), (), now_ms)
+    assert len(messages) == 1
+    return messages[0]
+
+
+def test_headline_says_what_is_gone_and_where_to_look() -> None:
+    for outage, headline in (
+        (SITE, "The site does not answer from outside, and its swarm sees nothing wrong. Look at"),
+        (
+            SITE.with_state(site=True, swarm=False, is_told=None, why=""),
+            "The site does not answer from outside; its swarm is heard. Look at what lies between",
+        ),
+        (SWARM, "The swarm is not heard; the site answers. Look at its machine: main.py doctor."),
+        (BOTH, "Neither the site nor its swarm answers. Look whether its machines have power"),
+    ):
+        message = message_of(outage)
+        assert message.headline().startswith(f"[shop] {headline}")
+        assert message.is_open_page
+
+
+def test_what_the_swarm_tells_people_itself_wakes_nobody_from_here() -> None:
+    known = SITE.with_state(site=True, swarm=False, is_told=True, why="")
+
+    assert message_of(SITE, known).stage is Stage.MENDING
+
+
+def test_outage_that_changes_and_ends_stays_one_message() -> None:
+    well = BOTH.with_state(site=False, swarm=False, is_told=False, why="")
+    over = message_of(SWARM, BOTH, replace(well, ended_ms=NOW_MS))
+
+    assert over.name == message_of(SWARM).name
+    assert over.headline() == "[shop] Neither the site nor its swarm answered. It is over."
+    assert over.facts[0].words == "The site answers from outside again, and its swarm is heard"
+
+
+def test_who_looks_after_the_swarm_is_called_again_once_the_site_is_gone_too() -> None:
+    board = Board()
+    for outage, is_called in ((SWARM, True), (SWARM, False), (BOTH, True)):
+        message = board.step(situation_of(outage, "shop", "ab", NOW_MS), (), NOW_MS)[0]
+        assert message.is_open_page is is_called
+        board.acknowledge(message.keys, "ana", NOW_MS + 3_600_000)
+
+
+def test_reason_is_short_and_has_no_address() -> None:
+    url, host = "https://shop.example.com/key", "Cannot connect to host shop.example.com:443 ssl"
+    expired = "certificate verify failed: certificate has expired"
+    for why, reason in (
+        ("status 503", "status 503"),
+        (f"{host}:default [Name or service not known]", "Name or service not known"),
+        (f"{host}:True [Connect call failed ('192.0.2.1', 443)]", "nobody takes the connection"),
+        (f"{host}:True [SSLCertVerificationError: (1, '[SSL: X] {expired} (_ssl.c:1)')]", expired),
+    ):
+        assert reason_in(f"{url}: {why}", url) == reason
+
+
+def test_services_that_tell_people_say_whether_the_watcher_is_cut_off() -> None:
+    tell = Tell(
+        slack="#incidents",
+        mail="ana@example.com",
+        page=("pagerduty", "mail"),
+        smtp=Smtp("mail.example.com:587"),
+    )
+    site = Watched("shop", "checkout", "https://shop.example.com/", Path(), Orders(tell))
+
+    def asked(**changes: object) -> tuple[str, ...]:
+        return others_of(replace(site, **changes))
+
+    slack, pagerduty = "https://slack.com/", "https://events.pagerduty.com/"
+    assert asked() == (slack, pagerduty, "tcp://mail.example.com:587")
+    assert asked(also=("https://example.org/",)) == ("https://example.org/", slack, pagerduty)
+    own = Orders(handover=Handover(webhook="https://shop.example.com/hook"))
+    assert asked(ways=own) == ()
+    hidden = Orders(Tell(webhook="https://me@hooks.example.com:8443/secret?key=1"))
+    assert asked(ways=hidden) == ("https://hooks.example.com:8443/",)
+
+
+def test_ways_are_read_from_a_settings_file(tmp_path: Path) -> None:
+    file = tmp_path / "outside.toml"
+    file.write_text('name = "shop"\n[handover]\ncommand = ["/bin/page"]\n')
+    assert read_ways(file) == Orders(handover=Handover(command=("/bin/page",)))
+    assert names_anybody(read_ways(file))
+
+    file.write_text("[tell]\n")
+    assert not names_anybody(read_ways(file))
+
+    file.write_text("[handover]\nwithin_ms = 0\n")
+    with pytest.raises(Malformed, match=r"outside\.toml: handover: .*within_ms"):
+        read_ways(file)
+    with pytest.raises(Malformed, match="cannot read it"):
+        read_ways(tmp_path / "none.toml")

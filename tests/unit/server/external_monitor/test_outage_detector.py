@@ -1,0 +1,209 @@
+"""What a watcher outside believes, and when."""
+
+import random
+from bisect import bisect_right
+
+import pytest
+
+from tests.unit.server.external_monitor.world import URL, At, World, always, but, never
+
+
+def test_nothing_is_told_while_all_is_well() -> None:
+    world = World()
+
+    world.play(3_600)
+
+    assert world.outages == []
+    assert world.asked_site <= 5 * 60
+    assert world.asked_others == 0
+
+
+def test_site_that_only_customers_miss_is_told() -> None:
+    world = World()
+
+    world.play(600, site=but(100, 400))
+
+    assert world.told == [(True, False), (False, False)]
+    (began, outage), (ended, last) = world.outages
+    assert 130 <= began <= 155
+    assert outage.why == "no"
+    assert 430 <= ended <= 460
+    assert last.ended_ms - last.since_ms == pytest.approx(300_000, abs=20_000)
+
+
+def test_site_whose_errors_the_swarm_tells_of_is_left_to_it() -> None:
+    world = World()
+
+    world.play(600, site=but(100, 400), telling=lambda it: 112 <= it < 420, status=503)
+
+    assert world.outages == []
+
+
+def test_site_is_told_where_nobody_knows_whether_the_swarm_tells_people() -> None:
+    world = World()
+
+    world.play(300, site=but(100, 300), telling=lambda _: None)
+
+    assert world.told == [(True, False)]
+    assert world.outages[0][1].is_told is None
+
+
+def test_site_that_is_still_ill_when_the_swarm_falls_silent_about_it_is_told() -> None:
+    world = World()
+
+    world.play(600, site=but(100, 600), telling=lambda it: 112 <= it < 300)
+
+    assert world.told == [(True, False)]
+    assert 328 <= world.outages[0][0] <= 335
+
+
+def test_whole_site_that_is_gone_is_one_outage() -> None:
+    world = World()
+
+    world.play(900, site=but(100, 500), swarm=but(100, 500))
+
+    assert world.told[0] == (True, True)
+    assert world.told[-1] == (False, False)
+    assert {it.number for _, it in world.outages} == {1}
+    assert world.outages[0][0] <= 160
+    assert world.asked_others <= 10
+
+
+def test_swarm_that_is_gone_is_told_after_a_minute_although_the_site_is_well() -> None:
+    world = World()
+
+    world.play(600, swarm=but(100, 400))
+
+    assert world.told == [(False, True), (False, False)]
+    assert 155 <= world.outages[0][0] <= 180
+
+
+def test_site_that_follows_its_swarm_is_told_in_the_same_outage() -> None:
+    world = World()
+
+    world.play(900, site=but(300, 500), swarm=but(100, 700))
+
+    assert world.told == [(False, True), (True, True), (False, True), (False, False)]
+    assert world.outages[-1][1].number == 1
+
+
+@pytest.mark.parametrize("seconds", [20, 40, 70, 300, 1_200])
+def test_watcher_that_is_cut_off_tells_nothing(seconds: int) -> None:
+    world = World()
+
+    world.play(seconds + 400, network=but(100, 100 + seconds))
+
+    assert world.outages == []
+    assert all(it.green for it in world.said)
+
+
+def test_watcher_that_was_cut_off_tells_of_a_site_that_is_gone_all_the_same() -> None:
+    world = World()
+
+    world.play(600, site=but(150, 600), swarm=but(150, 600), network=but(100, 300))
+
+    assert world.told == [(True, True)]
+    assert 325 <= world.outages[0][0] <= 370
+
+
+def test_deployment_that_takes_twenty_seconds_is_left_in_peace() -> None:
+    world = World()
+
+    world.play(600, site=but(100, 120), swarm=but(100, 140))
+
+    assert world.outages == []
+
+
+def test_site_that_never_answered_is_not_missed() -> None:
+    world = World(knows_site=False)
+
+    world.play(600, site=never)
+
+    assert world.outages == []
+    assert world.said == []
+
+
+def test_site_that_comes_and_goes_is_one_outage() -> None:
+    world = World()
+
+    world.play(900, site=lambda it: it < 100 or it > 600 or it % 40 >= 35)
+
+    assert world.told == [(True, False), (False, False)]
+
+
+def test_outage_goes_on_after_a_restart_until_the_site_was_seen_to_be_well() -> None:
+    world = World()
+    world.play(300, site=but(100, 300))
+
+    world.restart()
+    world.play(100, site=never)
+    world.restart()
+    world.play(20)
+    was_told = list(world.told)
+    world.play(100)
+
+    assert was_told == [(True, False)]
+    assert world.told == [(True, False), (False, False)]
+    assert world.outages[-1][1].number == 1
+
+
+def test_watcher_that_stood_still_has_seen_nothing_meanwhile() -> None:
+    world = World()
+    world.play(100)
+
+    world.now_ms += 600_000
+    world.play(100)
+
+    assert world.outages == []
+
+
+def test_log_hears_what_is_believed_of_the_site_and_again_each_hour() -> None:
+    world = World()
+
+    world.play(8_000, site=but(100, 300))
+
+    assert [it.green for it in world.said] == [True, False, True, True, True]
+    counters = [it.counter for it in world.said]
+    assert counters == sorted(set(counters))
+    assert world.said[1].held_ms >= 30_000
+    assert {it.subject for it in world.said} == {"checkout"}
+
+
+def spells(random_: random.Random, last: int) -> At:
+    """Well and ill in turn, for seconds or for minutes."""
+    edges, at = [0], 0
+    while at < last:
+        at += random_.choice([5, 15, 30, 45, 90, 300, 600])
+        edges.append(at)
+    return lambda second: bisect_right(edges, second) % 2 == 1
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_whatever_fails_only_what_is_true_is_told_and_all_of_it_ends(seed: int) -> None:
+    random_, world = random.Random(seed), World()
+    site, swarm, network = (
+        spells(random_, 3_000) if random_.random() < 0.8 else always for _ in range(3)
+    )
+
+    world.play(3_000, site, swarm, network)
+    flagged = list(world.outages)
+    world.play(300)
+
+    before = (False, False)
+    for second, outage in flagged:
+        lately = range(second - 25, second + 1)
+        if outage.site and not before[0]:
+            assert not all(map(site, lately)), f"the site was there at {second}"
+        if outage.swarm and not before[1]:
+            assert not all(map(swarm, lately)), f"the swarm was there at {second}"
+        before = (outage.site, outage.swarm)
+    assert world.memory.outage is None or world.memory.outage.is_over
+    states, now, missed = dict(flagged), (False, False), [0, 0]
+    for second in range(3_000):
+        outage = states.get(second)
+        now = (outage.site, outage.swarm) if outage is not None else now
+        for which, it in enumerate((site, swarm)):
+            is_missed = network(second) and not it(second)
+            missed[which] = missed[which] + 1 if is_missed else 0
+            assert now[which] or missed[which] < 150, f"nobody was told by {second}"
+    assert URL not in str(world.outages)

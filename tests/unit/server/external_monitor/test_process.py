@@ -1,0 +1,211 @@
+"""The process with a real site that stops, hangs and comes back, real ways of telling, and a swarm that is played."""
+
+import asyncio
+import json
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer, unused_port
+from msgspec.structs import replace
+
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.core.types import Probed
+from engine.notify.settings import Orders, Tell
+from engine.server.external_monitor.notifier import read_ways
+from engine.server.external_monitor.process import watch_from_outside
+from engine.server.external_monitor.target import Watched
+from tests.receivers.office import Office, open_office
+from tests.until import Patience
+
+pytestmark = pytest.mark.usefixtures("hurried")
+
+
+async def until(condition: Callable[[], object]) -> None:
+    """A watcher takes minutes to be sure, so this is more patient than others, and looks less often."""
+    patience = Patience(450)
+    while not condition():
+        assert not patience.is_over(), f"it never came to {condition}"
+        await asyncio.sleep(0.1)
+
+
+class Swarm:
+    """What the watcher has of it."""
+
+    def __init__(self, clock: SystemClock) -> None:
+        self._clock = clock
+        self._last_ms: int | None = None
+        self.is_there = True
+        self.said = list[Probed]()
+
+    def heard_ms(self) -> int | None:
+        if self.is_there:
+            self._last_ms = self._clock.monotonic_ns() // 1_000_000
+        return self._last_ms
+
+    def is_telling(self) -> bool:
+        return False
+
+    def say(self, operation: Probed) -> None:
+        self.said.append(operation)
+
+
+class Site:
+    """One page at one port, which may be closed or hang."""
+
+    def __init__(self) -> None:
+        self.port = unused_port()
+        self.url = f"http://127.0.0.1:{self.port}/secret-page"
+        self.hangs = False
+        self.asked = 0
+        self._runner: web.AppRunner | None = None
+
+    async def start(self) -> None:
+        app = web.Application()
+        app.router.add_get("/secret-page", self._answer)
+        self._runner = web.AppRunner(app, shutdown_timeout=0.1)
+        await self._runner.setup()
+        await web.TCPSite(self._runner, "127.0.0.1", self.port).start()
+
+    async def stop(self) -> None:
+        if self._runner is not None:
+            await self._runner.cleanup()
+            self._runner = None
+
+    async def _answer(self, _: web.Request) -> web.Response:
+        self.asked += 1
+        if self.hangs:
+            await asyncio.Event().wait()
+        return web.Response(text="welcome")
+
+
+class Scene:
+    """A watcher and all that it watches."""
+
+    def __init__(self, folder: Path, office: Office, also: str) -> None:
+        self.office, self.clock, self.site = office, SystemClock(), Site()
+        self.swarm = Swarm(self.clock)
+        office.secrets.joinpath("slack-app-token").unlink()
+        file = folder / "outside.toml"
+        file.write_text(office.settings('slack = "#incidents"', 'page = "pagerduty"'))
+        ways = read_ways(file)
+        self.watched = Watched(
+            "shop", "checkout", self.site.url, folder / "outside", ways, also=(also,)
+        )
+
+    @asynccontextmanager
+    async def watcher(self) -> AsyncGenerator[None]:
+        work = asyncio.create_task(watch_from_outside(self.watched, self.swarm, self.clock))
+        try:
+            yield
+            assert not work.done()
+        finally:
+            work.cancel()
+            with suppress(asyncio.CancelledError):
+                await work
+
+    @property
+    def message(self) -> str:
+        """The one that stands in Slack."""
+        roots = self.office.slack.roots
+        assert len(roots) < 2
+        return str(roots[0]["text"]) if roots else ""
+
+
+@asynccontextmanager
+async def scene(folder: Path) -> AsyncGenerator[Scene]:
+    async with open_office(folder) as office, TestServer(web.Application()) as elsewhere:
+        found = Scene(folder, office, str(elsewhere.make_url("/")))
+        await found.site.start()
+        try:
+            yield found
+        finally:
+            await found.site.stop()
+
+
+async def test_site_that_stops_and_then_hangs_is_one_message_until_it_was_seen_to_be_well(
+    tmp_path: Path,
+) -> None:
+    async with scene(tmp_path) as it, it.watcher():
+        site, alerts = it.site, it.office.pagerduty.alerts
+        await until(lambda: it.swarm.said)
+        assert not it.message
+
+        await site.stop()
+        await until(lambda: "its swarm sees nothing wrong" in it.message)
+        await until(lambda: alerts)
+        site.hangs = True
+        await site.start()
+        asked = site.asked
+        await until(lambda: site.asked > asked + 3)
+        assert "does not answer" in it.message
+
+        site.hangs = False
+        await until(lambda: "It is over" in it.message)
+        await until(lambda: alerts[0]["status"] == "resolved")
+        assert len(alerts) == 1
+        assert [said.green for said in it.swarm.said] == [True, False, True]
+        assert "secret-page" not in str((it.office.slack.messages, it.office.pagerduty.events))
+
+
+async def test_whole_site_that_is_gone_is_told_once_although_the_watcher_starts_anew(
+    tmp_path: Path,
+) -> None:
+    async with scene(tmp_path) as it:
+        async with it.watcher():
+            await until(lambda: it.swarm.said)
+            it.swarm.is_there = False
+            await it.site.stop()
+            await until(lambda: "Neither the site nor its swarm answers" in it.message)
+
+        async with it.watcher():
+            await it.site.start()
+            await until(lambda: "The site answers again" in it.message)
+            it.swarm.is_there = True
+            await until(lambda: "It is over" in it.message)
+            await until(lambda: it.office.pagerduty.alerts[0]["status"] == "resolved")
+        assert len(it.office.pagerduty.alerts) == 1
+
+
+async def test_watcher_that_is_cut_off_tells_nobody_and_a_command_hears_of_what_is_true(
+    tmp_path: Path,
+) -> None:
+    async with scene(tmp_path) as it, TestServer(web.Application()) as elsewhere:
+        heard, file = tmp_path / "heard", tmp_path / "outside.toml"
+        program = tmp_path / "page"
+        program.write_text(f"#!/bin/sh\ncat >> {heard}\n")
+        program.chmod(0o700)
+        file.write_text(f'[handover]\ncommand = ["{program}"]\n')
+        also = (str(elsewhere.make_url("/")),)
+        it.watched = replace(it.watched, ways=read_ways(file), also=also)
+        async with it.watcher():
+            await until(lambda: it.swarm.said)
+            it.swarm.is_there = False
+            await it.site.stop()
+            await elsewhere.close()
+            since_ms = it.clock.unix_ms()
+            await until(lambda: it.clock.unix_ms() - since_ms > 120_000)
+            assert not heard.exists()
+
+            it.swarm.is_there = True
+            await until(lambda: heard.exists() and heard.read_text().endswith("\n"))
+            alarm = json.loads(heard.read_text())["alarm"]
+            assert (alarm["kind"], alarm["id"]) == ("handed-over", "outside-site-1")
+
+
+async def test_watcher_that_could_tell_nobody_does_not_begin(tmp_path: Path) -> None:
+    nobody = Watched("shop", "checkout", "http://127.0.0.1:9/", tmp_path, Orders())
+    with pytest.raises(Malformed, match=r"\[tell\]"):
+        await watch_from_outside(nobody, Swarm(SystemClock()), SystemClock())
+
+
+async def test_watcher_that_could_not_know_whether_it_is_cut_off_does_not_begin(
+    tmp_path: Path,
+) -> None:
+    ways = Orders(Tell(command=("/bin/true",)))
+    lonely = Watched("shop", "checkout", "http://127.0.0.1:9/", tmp_path, ways)
+    with pytest.raises(Malformed, match="--also"):
+        await watch_from_outside(lonely, Swarm(SystemClock()), SystemClock())

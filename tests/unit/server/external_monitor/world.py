@@ -1,0 +1,112 @@
+"""A site, its swarm and a watcher elsewhere, whose networks may fail: hours in milliseconds."""
+
+from collections.abc import Callable
+
+from engine.core.types import Probed
+from engine.server.external_monitor.outage import Memory, Outage
+from engine.server.external_monitor.outage_detector import Judge
+from engine.server.external_monitor.process import PLACE, answer_in
+from engine.telemetry.adapters.health_probe import Said
+from engine.telemetry.probe_schedule import Ask, Drop, Told, Visits
+from engine.telemetry.samples import HealthAnswer
+
+URL = "https://shop.example.com/"
+UNIX_MS = 1_790_000_000_000
+HEARTBEAT_MS = 5_000
+TICK_MS = 250
+At = Callable[[int], bool]
+"""Whether something is so at a second."""
+
+
+def always(_second: int) -> bool:
+    return True
+
+
+def never(_second: int) -> bool:
+    return False
+
+
+def but(first: int, last: int) -> At:
+    """Always, except from one second to another."""
+    return lambda second: not first <= second < last
+
+
+class World:
+    """Plays second by second what the watcher would see."""
+
+    def __init__(self, *, knows_site: bool = True) -> None:
+        self.now_ms = 1_000_000
+        self.memory = Memory()
+        self.said = list[Probed]()
+        self.outages: list[tuple[int, Outage]] = []
+        """Each change of what is told, with its second."""
+        self.asked_site = self.asked_others = 0
+        self.restart(knows_site=knows_site)
+
+    @property
+    def second(self) -> int:
+        return (self.now_ms - 1_000_000) // 1_000
+
+    @property
+    def told(self) -> list[tuple[bool, bool]]:
+        """Whether site and swarm were said to be gone, each time that this changed."""
+        return [(it.site, it.swarm) for _, it in self.outages]
+
+    def restart(self, *, knows_site: bool = True) -> None:
+        """A new process, with what the old one remembered."""
+        self.judge = Judge("checkout", self.memory, self.now_ms, knows_site=knows_site)
+        self.visits = Visits("shop.example.com:443", [URL], PLACE, of_users=True)
+        self.requests: dict[int, int] = {}
+        self.heard_ms: int | None = None
+
+    def play(
+        self,
+        seconds: int,
+        site: At = always,
+        swarm: At = always,
+        network: At = always,
+        telling: Callable[[int], bool | None] = never,
+        status: int = 0,
+    ) -> None:
+        """Who is down answers ``status``, or nothing at all where there is none; cut off, nobody does."""
+        for _ in range(seconds * 1_000 // TICK_MS):
+            self.now_ms += TICK_MS
+            self._ask_site(site(self.second), network(self.second), status)
+            if self.now_ms % HEARTBEAT_MS == 0 and swarm(self.second) and network(self.second):
+                self.heard_ms = self.now_ms
+            if self.now_ms % 1_000 == 0:
+                if self.judge.is_in_doubt(self.now_ms, self.heard_ms):
+                    self.asked_others += 1
+                    self.judge.asked_others(self.now_ms, has_answer=network(self.second))
+                self._judge(telling(self.second))
+
+    def _ask_site(self, is_up: bool, is_connected: bool, status: int) -> None:
+        effects = self.visits.step(UNIX_MS + self.now_ms, self.now_ms)
+        for number in list(self.requests):
+            if is_connected and (is_up or status):
+                del self.requests[number]
+                answer = HealthAnswer.WELL if is_up else HealthAnswer.UNWELL
+                effects += self.visits.answered(number, answer, self.now_ms)
+        for effect in effects:
+            match effect:
+                case Ask(number):
+                    self.asked_site += 1
+                    self.requests[number] = self.now_ms
+                case Drop(number):
+                    self.requests.pop(number, None)
+                case Told(_, heard):
+                    answer = heard[-1].answer
+                    is_unwell = answer is HealthAnswer.UNWELL
+                    said = Said(answer, f"{URL}: no", status if is_unwell else 0)
+                    self.judge.answered(answer_in(heard, said, URL, self.now_ms))
+
+    def _judge(self, is_telling: bool | None) -> None:
+        before = self.memory.outage
+        said = self.judge.step(
+            self.now_ms, UNIX_MS + self.now_ms, self.heard_ms, is_telling=is_telling
+        )
+        if said is not None:
+            self.said.append(said)
+        now = self.memory.outage
+        if now is not None and now != before:
+            self.outages.append((self.second, now))

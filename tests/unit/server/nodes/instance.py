@@ -1,0 +1,146 @@
+"""An engine's real listeners and state machine, with a ledger that a timer advances in place of agents."""
+
+import asyncio
+import shlex
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.cli import accept_invitation as accepting
+from engine.cli import join_client
+from engine.cli import node_add as adding_place
+from engine.cli import submit as order
+from engine.cli.join_client import Credential, JoinClient, what_runs
+from engine.consensus.bus.memory import MemoryBus
+from engine.consensus.bus.remote import Far, write_far
+from engine.consensus.bus.server import own_server
+from engine.consensus.cluster import genesis as genesis_file
+from engine.consensus.cluster.catalogues import NEWEST, Catalogue
+from engine.consensus.ledger.replay import Replay
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.core.process.supervisor import Supervisor
+from engine.core.signing import Ed25519Signer
+from engine.core.types import AuthorId, Operation, Submission
+from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.server.agent_replacement import Replacements
+from engine.server.first_operator import FirstOperator
+from engine.server.nodes.enrolment import Enrolment, awaited_key
+from engine.server.nodes.join_token_text import is_token, read_token
+from engine.server.nodes.membership import Papers
+from engine.server.operator_commands import BackChannel
+from engine.stream import commands
+from engine.stream.hub import open_hub
+from engine.stream.invitation import read_invitation
+from engine.stream.remote_listener import listen_at, outside_of
+from engine.stream.saved_engines import Known
+from main import make_parser
+from tests.court import OPERATOR, VERIFIER, Court
+from tests.until import until
+
+TICK_S = 0.02
+TICKS_PER_EPOCH = 10
+
+
+class Instance:
+    """Orders take effect some ticks after the first one of an epoch, as with real agents."""
+
+    def __init__(
+        self, folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue = NEWEST
+    ) -> None:
+        self.folder, self.court = folder, Court()
+        self.paths = RunPaths(folder / "run").make()
+        self.court.genesis = replace(self.court.genesis, catalogue=catalogue.digest)
+        key = Ed25519Signer.load_or_create(self.paths.operator_key)
+        self.court.genesis.operators[OPERATOR] = key.public_key
+        self.council = self.court.council = self.court.new_council()
+        genesis_file.write(self.court.genesis, self.paths.genesis)
+        write_far(self.paths, Far((own_server(self.paths, "127.0.0.2:8701"),)))
+        # Without agents nobody signs the proof of an epoch.
+        monkeypatch.setattr(commands, "read_charters", lambda *_: self.council.constitutions)
+        for module in (accepting, adding_place, order):
+            monkeypatch.setattr(module, "LOOK_EVERY_S", TICK_S)
+        for module in (join_client, order):
+            monkeypatch.setattr(module, "SAY_AGAIN_S", 0.3)
+        monkeypatch.setattr(join_client, "RETRY_S", 0.1)
+        self.replay, clock = Replay(self.council), SystemClock()
+        self.channel = BackChannel(
+            self.paths, self.replay, VERIFIER, MemoryBus(), clock, None, None
+        )
+        monkeypatch.setattr(self.channel, "bring_in", self._order)
+        nobody = Supervisor(clock, lambda _: None)
+        self._answers = Replacements(self.paths, self.replay, VERIFIER, nobody, clock, self._order)
+        self.channel.grant = self._answers.answer
+        self.channel.join = Enrolment(self.paths, self.replay, VERIFIER, clock).answer
+        self.named_operators: dict[AuthorId, bytes] = {}
+        self._first = FirstOperator(
+            self.paths, self.council, self.named_operators, clock, self._order
+        )
+        self.channel.enrol_first = self._first.answer
+        self._address = "127.0.0.2:0"
+
+    def _order(self, submission: Submission, payload: bytes) -> str:
+        self._answers.followed(self.council.apply(1, submission, payload))
+        return ""
+
+    def say(self, author: AuthorId, operation: Operation) -> None:
+        """Apply an operation of somebody who runs no command."""
+        self._order(*self.court.sign(author, operation))
+
+    async def _end_epochs(self) -> None:
+        while True:
+            await asyncio.sleep(TICK_S)
+            if self.council.changes.boundary is not None:
+                await asyncio.sleep(TICKS_PER_EPOCH * TICK_S)
+                self.court.begin_epoch()
+
+    @asynccontextmanager
+    async def running(self) -> AsyncGenerator[None]:
+        """Listen, at the same address each time."""
+        async with (
+            open_hub(
+                self.paths,
+                epoch=1,
+                on_command=self.channel.take,
+                constitution=lambda: self.council.genesis,
+                awaited=lambda it: (
+                    awaited_key(self.paths, it, SystemClock().unix_ms()) or self._first.key_of(it)
+                ),
+            ),
+            serve_freeze_socket(self.paths.swarm_socket, self._answers.answer),
+        ):
+            listen_at(self.paths, self._address)
+            await until(lambda: outside_of(self.paths).url)
+            self._address = outside_of(self.paths).url.removeprefix("wss://")
+            ending = asyncio.create_task(self._end_epochs())
+            try:
+                yield
+            finally:
+                ending.cancel()
+
+    async def command(self, line: str) -> None:
+        """Run a command of the operator on the engine's host."""
+        words = [*shlex.split(line), "--run-dir", str(self.paths.root)]
+        args = make_parser(words[0]).parse_args(words)
+        await asyncio.to_thread(args.run, args)
+
+    async def join(self, word: str, name: str, *services: str, host: str = "") -> Papers:
+        """Join as the node ``name`` with ``services``, from the directory of ``host``."""
+        invitation = read_token(word) if is_token(word) else read_invitation(word)
+        credential = Credential(invitation, is_token(word))
+        certificate = await asyncio.to_thread(credential.certificate, 30)
+        papers = Papers(RunPaths(self.folder / (host or name)))
+        papers.begin(Known(invitation.url, AuthorId(name), invitation.cluster, certificate))
+        if not papers.paths.settings.exists():
+            tables = (f'[[service]]\nname = "{it}"\n' for it in services)
+            papers.paths.settings.write_text("\n".join([f'name = "{name}"\n', *tables]))
+        found = what_runs(papers.paths.settings, name)
+        await JoinClient(papers, credential, 30).until_joined(found)
+        return papers
+
+    def nodes_by_service(self) -> dict[str, str]:
+        """Return the node of each service that is not on the engine's host."""
+        return {it.name: it.place for it in self.council.manifest.service if it.place}

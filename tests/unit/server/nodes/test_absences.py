@@ -1,0 +1,48 @@
+"""What people read once a place is heard again."""
+
+from engine.core.types import ActedAlone, AuthorId, OutcomeKind, ServiceName
+from engine.notify.engine_status import Situation
+from engine.notify.self_monitoring import OwnAlarms
+from engine.server.nodes.absences import Absences
+from engine.server.nodes.join_protocol import FRESH_MS
+from tests.unit.server.nodes.test_reports import FLEET
+
+DB1 = AuthorId("db1")
+
+
+def notices(deed_ms: int) -> list[str]:
+    """After db1 was away from 200 s to 300 s, and tells of one deed."""
+    absences = Absences()
+    absences.hear(DB1, 200_000)
+    absences.hear(DB1, 300_000)
+    deed = ActedAlone(ServiceName("stock"), "restart-service", deed_ms, OutcomeKind.DONE)
+    absences.acted(DB1, deed)
+    absences.acted(DB1, deed)  # A node repeats its report after each restart.
+    return [*absences.notices(301_000)]
+
+
+def test_what_a_place_did_is_told_though_its_clock_is_a_minute_behind() -> None:
+    (told,) = notices(220_000 - FRESH_MS)
+
+    assert told.endswith("while cut off it used a permit: restart-service stock (done)")
+
+
+def test_what_it_did_long_before_is_no_news() -> None:
+    (told,) = notices(100_000)
+
+    assert told == "db1 is reachable again after 1 min 40 s"
+
+
+def test_people_are_told_what_is_not_watched_while_a_machine_is_silent() -> None:
+    absences, at = Absences(), {DB1: "db1", AuthorId("engine"): ""}
+    assert [*absences.silent(FLEET, at, 0)] == []
+    absences.hear(DB1, 1_000)
+    assert [*absences.silent(FLEET, at, 61_000)] == []
+
+    (away,) = absences.silent(FLEET, at, 62_000)
+
+    situation = Situation(62_000, "shop", "c", 0, away=(away,))
+    (alarm,) = OwnAlarms().step(situation, 0, 0)
+    assert alarm.why == "db1 is not heard, so nothing watches stock there"
+    absences.hear(DB1, 63_000)
+    assert [*absences.silent(FLEET, at, 64_000)] == []

@@ -1,0 +1,103 @@
+"""``place spread`` waits for a new agent as long as that agent makes progress."""
+
+import os
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from engine.cli import CommandError, replace
+from engine.cli.replace import LONGEST_WAIT_S, WITHIN_S, Replacement, Watch
+from engine.consensus.cluster.agent_generations import publish_claim
+from engine.core.paths import RunPaths
+from engine.core.process.cpu_time import cpu_seconds
+from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.server.nodes.enrolment import Enrolment, host_at, reported_cpu_s
+from engine.server.nodes.join_protocol import AgentProgress, signed_request
+from tests.court import COMMUNICATION, VERIFIER, signer_of
+from tests.unit.cli.test_policy_command import Run
+from tests.unit.remediation.actuator.hands import Wall
+from tests.unit.server.nodes.test_enrolment import CHARTER
+from tests.unit.server.nodes.test_join_protocol import KEY
+
+
+class SlowSuccessor:
+    """A replacement in virtual time: each look at the successor takes ten seconds."""
+
+    def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.run, self.now_s = Run(folder), 0.0
+        self.recorded_s: float | None = None
+        monkeypatch.setattr(replace, "time", SimpleNamespace(monotonic=lambda: self.now_s))
+        monkeypatch.setattr(replace, "LOOK_EVERY_S", 0)
+
+    async def replace(self, cpu_s: Callable[[float], float], healthy_at_s: float) -> None:
+        run = self.run
+        signer = signer_of(f"{COMMUNICATION} successor")
+        publish_claim(run.paths, COMMUNICATION, 1, run.court.genesis, signer)
+        run.another_says(run.court.replaced(COMMUNICATION))
+        run.begin()
+        run.replacements._keys = run.court.council.genesis.agent_keys()
+        run.replacements.ready = lambda _: self.now_s >= healthy_at_s
+
+        def look(_generation: int) -> int:
+            self.now_s += 10
+            return int(cpu_s(self.now_s))
+
+        async def record() -> None:
+            self.recorded_s = self.now_s
+
+        watch = Watch(look, "see the log on db1", record)
+        async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
+            await Replacement(run.paths, COMMUNICATION, print, lambda: 1, watch).carry_out(WITHIN_S)
+
+
+@pytest.fixture
+def successor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SlowSuccessor:
+    return SlowSuccessor(tmp_path, monkeypatch)
+
+
+async def test_an_agent_that_computes_is_waited_for(successor: SlowSuccessor) -> None:
+    await successor.replace(lambda now_s: now_s * 0.15, healthy_at_s=600)
+
+    assert (successor.recorded_s, successor.now_s) == (0, 600)
+
+
+@pytest.mark.parametrize(
+    ("cpu_s", "given_up_by_s"),
+    [
+        pytest.param(lambda now_s: now_s * 0.02, WITHIN_S, id="idle"),
+        pytest.param(lambda now_s: now_s % 20, 2 * WITHIN_S, id="crashing"),
+        pytest.param(lambda now_s: now_s, LONGEST_WAIT_S + WITHIN_S, id="spinning"),
+    ],
+)
+async def test_the_wait_ends_without_progress(
+    successor: SlowSuccessor, cpu_s: Callable[[float], float], given_up_by_s: float
+) -> None:
+    with pytest.raises(CommandError, match=r"not replaced in time.*see the log on db1"):
+        await successor.replace(cpu_s, healthy_at_s=10 * LONGEST_WAIT_S)
+
+    assert successor.now_s <= given_up_by_s + 10
+
+
+def test_only_the_node_that_hosts_an_agent_reports_its_progress(tmp_path: Path) -> None:
+    paths = RunPaths(tmp_path).make()
+    replay = SimpleNamespace(council=SimpleNamespace(genesis=CHARTER))
+    answer = Enrolment(paths, replay, VERIFIER, Wall()).answer
+    progress = AgentProgress("db1", COMMUNICATION, 1, 14)
+
+    answer(signed_request(progress, KEY))
+    host_at(paths, "db1", {COMMUNICATION: 1})
+    assert answer(signed_request(progress, signer_of("stranger"))).refused
+    assert reported_cpu_s(paths, COMMUNICATION, 1) == 0
+
+    answer(signed_request(progress, KEY))
+    assert [reported_cpu_s(paths, COMMUNICATION, it) for it in (1, 2)] == [14, 0]
+
+
+def test_the_cpu_time_is_that_of_the_process() -> None:
+    before = sum(os.times()[:2])
+    measured = cpu_seconds(os.getpid())
+
+    assert int(before - 0.05) <= measured <= sum(os.times()[:2]) + 0.05
+    assert cpu_seconds(0) == 0

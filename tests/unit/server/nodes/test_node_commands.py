@@ -1,0 +1,77 @@
+"""``freeze``, ``thaw`` and ``join --outside`` on a host that is not the engine's."""
+
+import argparse
+from pathlib import Path
+
+import pytest
+
+from engine.cli import CommandError, freeze, freeze_nodes, join
+from engine.core.paths import RunPaths
+from engine.remediation.actuator.journal import Journal
+from engine.server.nodes.directories import place_folder, places_here
+from engine.server.nodes.membership import Papers
+from engine.stream.saved_engines import Known
+from tests.court import make_genesis, signer_of
+from tests.unit.server.nodes.small_cluster import M2, charter
+
+
+@pytest.fixture(autouse=True)
+def _home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+
+
+@pytest.fixture
+def node(monkeypatch: pytest.MonkeyPatch) -> RunPaths:
+    """A node that has no way to the bus."""
+    papers = Papers(RunPaths(place_folder("shop")))
+    papers.begin(Known("wss://127.0.0.1:1", M2, make_genesis().cluster))
+    monkeypatch.setattr(Papers, "signer", signer_of(M2))
+    monkeypatch.setattr(freeze_nodes, "newest_constitution", lambda _: charter())
+    monkeypatch.setattr(freeze_nodes.structlog, "configure", lambda **_: None)
+    return papers.paths
+
+
+def run_freeze(command: str) -> int:
+    parser = argparse.ArgumentParser()
+    freeze.add_arguments(parser)
+    return freeze.run(parser.parse_args([], argparse.Namespace(command=command)))
+
+
+def run_join(*words: str) -> int:
+    parser = argparse.ArgumentParser()
+    join.add_arguments(parser)
+    return join.run(parser.parse_args(words))
+
+
+def test_freeze_on_a_cut_off_node_stops_it_and_names_the_others(
+    node: RunPaths, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run_freeze("freeze") == 0
+
+    journal = Journal(node.actuator / "journal.sqlite")
+    assert journal.frozen
+    journal.close()
+    assert "confirmed by: m2\nNOT confirmed by: engine, m3\n" in capsys.readouterr().out
+
+
+@pytest.mark.usefixtures("node")
+def test_thaw_on_a_node_says_where_to_run_it() -> None:
+    with pytest.raises(CommandError, match="on the engine's host"):
+        run_freeze("thaw")
+
+
+def test_a_monitor_that_could_not_start_is_not_enrolled(tmp_path: Path) -> None:
+    config = tmp_path / "outside.toml"
+    config.write_text('[handover]\ncommand = ["true"]\n')
+
+    with pytest.raises(CommandError, match="--also"):
+        run_join("far@127.0.0.1:1/token", "--outside", "--config", str(config))
+
+    assert not places_here()
+
+
+@pytest.mark.usefixtures("node")
+def test_a_monitor_that_joins_again_is_asked_for_its_settings() -> None:
+    with pytest.raises(CommandError, match="--config"):
+        run_join("--outside")

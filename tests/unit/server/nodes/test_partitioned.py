@@ -1,0 +1,138 @@
+"""Hands that are cut off use a permission as often as it says, and not at once again for the same death."""
+
+import asyncio
+from collections.abc import Sequence
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import FleetStatus
+from engine.core.interfaces import ActionKey, Report
+from engine.core.types import Operation, OutcomeKind, RestartService, ServiceName
+from engine.server.nodes import partitioned as alone
+from engine.server.nodes import process
+from engine.server.nodes.partitioned import Alone, OneAfterAnother
+from engine.server.nodes.permits import CUT_MS, Heard
+from engine.stream.remote import NotAdmitted
+from tests.unit.remediation.actuator.hands import FIRST, Killed, Shop
+from tests.unit.server.nodes.test_permits import DEAD, FLEET
+
+
+class Over(BaseException):
+    """So many looks were taken."""
+
+
+class Looks:
+    """A clock that goes on by a second with each look, and ends after some."""
+
+    def __init__(self, most: int) -> None:
+        self._left = most
+        self._now_ms = 2 * CUT_MS
+
+    def unix_ms(self) -> int:
+        self._left -= 1
+        if self._left < 0:
+            raise Over
+        self._now_ms += 1_000
+        return self._now_ms
+
+    def monotonic_ns(self) -> int:
+        return self._now_ms * 1_000_000
+
+
+class Nobody:
+    """Who is told, where nobody can be reached."""
+
+    async def submit(self, operations: Sequence[Operation]) -> int:
+        return len(operations)
+
+
+@pytest.fixture(autouse=True)
+def at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(alone, "LOOK_EVERY_S", 0)
+
+
+async def watched(file: Path, shop: Shop, looks: int) -> None:
+    """Hands that see ``stock`` dead all the time, whatever they do."""
+    hands = Alone(file, "db1", Heard(("a",), 1, 0), shop, Nobody())
+    hands.status = FleetStatus((replace(DEAD, generation=FIRST),))
+    with pytest.raises((Over, Killed)):
+        await hands.run(Looks(looks), lambda: FLEET, lambda: False)
+
+
+async def test_a_state_that_is_older_than_the_restart_uses_up_no_permission(tmp_path: Path) -> None:
+    shop = Shop({ServiceName("stock"): FIRST})
+
+    await watched(tmp_path / "alone.json", shop, 9)
+
+    assert len(shop.performed) == 1
+
+
+async def test_hands_that_die_over_it_have_used_their_permission(tmp_path: Path) -> None:
+    shop = Shop({ServiceName("stock"): FIRST})
+    for _ in range(2):
+        shop.kill_before = True
+        await watched(tmp_path / "alone.json", shop, 9)
+
+    await watched(tmp_path / "alone.json", shop, 9)
+
+    assert not shop.performed
+
+
+async def test_hands_whose_orchestrator_cannot_be_reached_go_on(tmp_path: Path) -> None:
+    shop = Shop({ServiceName("stock"): FIRST}, unreachable=1)
+
+    await watched(tmp_path / "alone.json", shop, 14)
+
+    assert len(shop.performed) == 1
+
+
+async def test_what_is_certified_while_hands_act_alone_finds_another_run() -> None:
+    shop = Shop({ServiceName("stock"): FIRST})
+    begun, go_on = asyncio.Event(), asyncio.Event()
+    perform = shop.perform
+
+    async def slowly(key: ActionKey, action: RestartService) -> Report:
+        begun.set()
+        await go_on.wait()
+        return await perform(key, action)
+
+    shop.perform = slowly
+    hands, restart = OneAfterAnother(shop), RestartService(ServiceName("stock"), FIRST)
+    both = [
+        asyncio.create_task(hands.perform(ActionKey(name, 0), restart))
+        for name in (b"alone", b"certified")
+    ]
+    await begun.wait()
+    begun.clear()
+    await asyncio.sleep(0)
+    assert not begun.is_set(), "the second waits"
+    go_on.set()
+
+    outcomes = [(await it).outcome for it in both]
+
+    assert outcomes == [OutcomeKind.DONE, OutcomeKind.NOT_DONE]
+
+
+async def test_a_place_that_was_removed_is_not_cut_off(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shop = Shop({ServiceName("stock"): FIRST})
+    hands = Alone(tmp_path / "alone.json", "db1", Heard(("a",), 1, 0), shop, Nobody())
+    hands.status = FleetStatus((replace(DEAD, generation=FIRST),))
+
+    async def refused(*_: object) -> None:
+        raise NotAdmitted("your key does not count there")
+
+    monkeypatch.setattr(process, "_ask", refused)
+    here = SimpleNamespace(hosted=(), constitutions=(None,))
+    renewing = asyncio.create_task(process._renew(None, here, here, None, asyncio.Event(), hands))
+    await asyncio.sleep(0)
+
+    with pytest.raises(Over):
+        await hands.run(Looks(9), lambda: FLEET, lambda: False)
+
+    renewing.cancel()
+    assert not shop.performed

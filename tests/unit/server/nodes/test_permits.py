@@ -1,0 +1,69 @@
+"""What hands may do at a place that is cut off."""
+
+import pytest
+from msgspec.structs import replace
+
+from engine.consensus.cluster.fleet_manifest import (
+    FleetStatus,
+    Manifest,
+    Objective,
+    Permit,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.core.lifecycle import Life, State
+from engine.core.types import ActedAlone, Generation, OutcomeKind, RestartService
+from engine.server.nodes.permits import CUT_MS, Heard, due
+
+NOW = 1_000_000
+RUN = Generation("1", 7, 5)
+PERMIT = Permit("stock", "restart-service", 2, 60_000, NOW + 1)
+FLEET = Manifest(
+    "shop",
+    Objective("customers", 990, 1_000, 5_000),
+    (ServiceSpec("stock", "http", "1", place="db1"),),
+    permit=(PERMIT,),
+)
+DEAD = ServiceStatus("stock", False, RUN, "signal 9", life=Life(State.DEAD, NOW - 9_000))
+GONE = {"stock": NOW - 9_000}
+DID = ActedAlone("stock", "restart-service", NOW - 1_000, OutcomeKind.DONE)
+
+
+def asked(fleet=FLEET, status=DEAD, gone=GONE, done=(), place="db1", now=NOW) -> list:
+    return due(now, fleet, place, FleetStatus((status,)), gone, done)
+
+
+def test_a_dead_service_is_started_anew_where_the_fleet_permits_it() -> None:
+    assert asked() == [RestartService("stock", RUN)]
+    assert asked(done=[DID]) == [RestartService("stock", RUN)]
+
+
+@pytest.mark.parametrize(
+    "but",
+    [
+        {"fleet": replace(FLEET, permit=())},
+        {"fleet": replace(FLEET, permit=(replace(PERMIT, repair="roll-back"),))},
+        {"now": NOW + 1},
+        {"done": [DID, DID]},
+        {"place": "db2"},
+        {"gone": {"stock": NOW - 1_000}},
+        {"status": replace(DEAD, life=Life(State.STOPPED, 0))},
+        {"status": replace(DEAD, life=Life(State.DEAD, 0, again=True))},
+        {"status": replace(DEAD, alive=True, life=None)},
+    ],
+)
+def test_without_permission_or_need_nothing_is_done(but: dict[str, object]) -> None:
+    if but.get("status") is not None and but["status"].alive:  # type: ignore[attr-defined]
+        but = but | {"gone": {}}
+    assert asked(**but) == []
+
+
+def test_who_hears_one_agent_of_five_is_cut_off() -> None:
+    heard = Heard(("a", "b", "c"), 2, 0)
+
+    assert not heard.is_cut_off(CUT_MS)
+    heard.hear("a", 9_000)
+    heard.hear("stranger", 9_000)
+    assert heard.is_cut_off(CUT_MS + 1)
+    heard.hear("b", 9_000)
+    assert not heard.is_cut_off(CUT_MS + 1)

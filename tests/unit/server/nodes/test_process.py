@@ -1,0 +1,43 @@
+"""What a place makes of the engine's answers."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from engine.server.nodes import process
+from engine.server.nodes.join_protocol import Welcome
+
+
+async def test_a_freeze_that_was_missed_is_obeyed_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(process, "RENEW_EVERY_S", 0)
+    monkeypatch.setattr(process, "read_beginnings", lambda _: ())
+    asked, obeyed = asyncio.Semaphore(0), list[bytes]()
+
+    async def ask(*_: object) -> tuple[()]:
+        asked.release()
+        await asyncio.sleep(0)
+        return ()
+
+    monkeypatch.setattr(process, "_ask", ask)
+    papers = SimpleNamespace(
+        last_welcome=Welcome(word=b"frozen"),
+        paths=SimpleNamespace(charters=None),
+        follow_names=lambda _: False,
+    )
+
+    def catch_up(word: bytes) -> str:
+        obeyed.append(word)
+        return "frozen"
+
+    actuator = SimpleNamespace(constitutions=(None,), catch_up=catch_up)
+    alone, hosting = SimpleNamespace(), SimpleNamespace(hosted=())
+
+    renewing = asyncio.create_task(
+        process._renew(papers, hosting, actuator, None, asyncio.Event(), alone)
+    )
+    for _ in range(3):
+        await asked.acquire()
+    renewing.cancel()
+
+    assert obeyed == [b"frozen"]

@@ -1,0 +1,38 @@
+"""Who takes in what is told over the bus: the engine's machine is like a place to agents that stand elsewhere."""
+
+import asyncio
+
+import pytest
+
+from engine.consensus.bus.memory import MemoryBus
+from engine.consensus.cluster.effective_policy import Amendments, Posted
+from engine.core.types import AuthorId, Post
+from engine.server.nodes.report_intake import ReportIntake
+from engine.server.nodes.reports import ENGINE, signed_report
+from engine.telemetry.samples import HealthSeen, Observation
+from tests.court import AGENTS, VERIFIER, charter_with
+from tests.unit.remediation.actuator.hands import Wall
+from tests.unit.server.nodes.test_reports import FLEET, KEY, said
+
+
+@pytest.mark.parametrize(
+    ("listener", "hears"), [(AGENTS[0], ["front"]), (AGENTS[1], []), (ENGINE, [])]
+)
+async def test_the_engines_word_on_its_own_services_counts_for_agents_elsewhere(
+    listener: AuthorId, hears: list[str]
+) -> None:
+    posts = {ENGINE: Posted(Post.WATCHER, KEY.public_key)}
+    charter = charter_with(Amendments(posts=posts, places={AGENTS[0]: "db1"}))
+    seen: list[Observation] = []
+    heard = ReportIntake(
+        lambda: (charter, FLEET),
+        *(VERIFIER, Wall(), seen.append, lambda _: None),
+        listener=listener,
+    )
+    bus = MemoryBus()
+    await heard.listen(bus)
+
+    await bus.publish("seen.engine", signed_report(said(charter, author=ENGINE), KEY))
+    await asyncio.sleep(0)  # It is delivered in the next turn.
+
+    assert [it.service for it in seen if isinstance(it, HealthSeen)] == hears

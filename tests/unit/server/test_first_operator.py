@@ -1,0 +1,74 @@
+"""A deployment without operators enrols the one that its arguments name, and nobody after that."""
+
+import asyncio
+import ssl
+from pathlib import Path
+
+import pytest
+
+from engine.cli import CommandError, first_operator
+from engine.cli.first_operator import enrol_first
+from engine.consensus.cluster.catalogues import NEWEST, SECOND, Catalogue
+from engine.consensus.cluster.first_operator import FirstOperatorClaim
+from engine.core.codec import encode
+from engine.core.types import AuthorId, Dismissed, Duty
+from engine.stream.remote import Afar
+from engine.stream.remote_listener import outside_of
+from engine.stream.saved_engines import Known
+from tests.court import OPERATOR, OTHER_OPERATOR, signer_of
+from tests.unit.server.nodes.instance import Instance
+
+pytestmark = pytest.mark.timeout(120)
+ANA, BEN = AuthorId("ana"), AuthorId("ben")
+
+
+def deployment(
+    folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue = NEWEST
+) -> Instance:
+    """Only the engine's own key is an operator, and the engine's arguments name Ana and Ben."""
+    instance = Instance(folder, monkeypatch, catalogue)
+    instance.say(OPERATOR, Dismissed(instance.court.command(), OTHER_OPERATOR))
+    instance.court.begin_epoch()
+    instance.named_operators.update({it: signer_of(it).public_key for it in (ANA, BEN)})
+    monkeypatch.setattr(first_operator, "RETRY_S", 0.05)
+    return instance
+
+
+async def enrol(instance: Instance, name: AuthorId, key: str = "") -> None:
+    url = outside_of(instance.paths).url
+    host, _, port = url.removeprefix("wss://").partition(":")
+    certificate = await asyncio.to_thread(ssl.get_server_certificate, (host, int(port)))
+    known = Known(url, name, instance.council.cluster, certificate)
+    await enrol_first(Afar(known, signer_of(key or name)))
+
+
+@pytest.mark.parametrize("catalogue", [SECOND, NEWEST], ids=["format 2", "newest"])
+async def test_the_first_named_operator_becomes_an_admin_and_closes_the_way(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue
+) -> None:
+    instance = deployment(tmp_path, monkeypatch, catalogue)
+    async with instance.running():
+        await enrol(instance, ANA)
+        await enrol(instance, ANA)
+
+        with pytest.raises(CommandError, match="ask one of them for an invitation"):
+            await enrol(instance, BEN)
+
+    claim = FirstOperatorClaim(BEN, instance.court.key_of(BEN)[1])
+    assert instance.channel.enrol_first(encode(claim)).refused
+    assert instance.council.genesis.operators.keys() == {OPERATOR, ANA}
+    assert instance.council.law.lets(ANA, Duty.GOVERN)
+
+
+async def test_only_the_holder_of_a_named_key_enrols(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    instance = deployment(tmp_path, monkeypatch)
+    async with instance.running():
+        for name, key in ((ANA, "another key"), (AuthorId("cem"), "")):
+            with pytest.raises(CommandError, match="does not know your key"):
+                await enrol(instance, name, key)
+
+    forged = FirstOperatorClaim(ANA, instance.court.key_of(ANA, "another key")[1])
+    assert instance.channel.enrol_first(encode(forged)).refused
+    assert not instance.council.changes.orders

@@ -1,0 +1,223 @@
+"""What the engine passes on of what screens command: only what an operator signed, and saw."""
+
+import asyncio
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.consensus.bus.memory import MemoryBus
+from engine.consensus.ledger.replay import Replay
+from engine.core.clock import SystemClock
+from engine.core.codec import decode, encode
+from engine.core.paths import RunPaths
+from engine.core.types import Accepted, AuthorId, Duty, Invited, Signed
+from engine.server.operator_commands import BackChannel
+from engine.stream.commands import Operator, Shown
+from engine.stream.drill_commands import DrillOrder
+from engine.stream.wire import WISH, Command, Reply
+from tests.court import CHECKOUT, OPERATOR, STRANGER, VERIFIER, Court, signer_of
+
+SHOWN = Shown(CHECKOUT, 3, "ab" * 32, 1_000_000)
+
+
+def _operator(court: Court, name: AuthorId = OPERATOR, key: AuthorId = OPERATOR) -> Operator:
+    return Operator(name, signer_of(key), court.genesis.cluster, court.genesis.epoch)
+
+
+def _channel(court: Court, bus: MemoryBus, folder: Path) -> BackChannel:
+    return BackChannel(
+        RunPaths(folder), Replay(court.council), VERIFIER, bus, SystemClock(), None, None
+    )
+
+
+async def test_what_an_operator_signed_goes_to_the_agents_as_it_is(tmp_path: Path) -> None:
+    court, bus = Court(), MemoryBus()
+    command = _operator(court).approve(SHOWN, 1)
+    heard: asyncio.Queue[tuple[str, bytes]] = asyncio.Queue()
+
+    def hear(subject: str, payload: bytes) -> None:
+        heard.put_nowait((subject, payload))
+
+    await bus.subscribe("submit.*", hear)
+    channel = _channel(court, bus, tmp_path)
+    reply = await channel.take(command)
+    async with asyncio.timeout(5):
+        passed_on = await heard.get()
+    channel.close()
+    await bus.close()
+
+    assert (reply.id, reply.accepted) == (command.id, True)
+    assert passed_on == (f"submit.{OPERATOR}", command.payload)
+
+
+def _forged(court: Court) -> Command:
+    return _operator(court, key=STRANGER).note(CHECKOUT, "in alice's name", 1)
+
+
+def _altered(court: Court) -> Command:
+    command = _operator(court).note(CHECKOUT, "as it was signed", 1)
+    signed = decode(command.payload, Signed)
+    payload = signed.payload.replace(b"as it was", b"as it is.")
+    return replace(command, payload=encode(Signed(payload, signed.signature)))
+
+
+def _of_a_stranger(court: Court) -> Command:
+    return _operator(court, STRANGER, STRANGER).note(CHECKOUT, "hello", 1)
+
+
+def _about_another_plan(court: Court) -> Command:
+    return replace(_operator(court).approve(SHOWN, 1), seen="cd" * 32)
+
+
+def _without_what_was_seen(court: Court) -> Command:
+    return replace(_operator(court).undo(SHOWN, 1), seen="")
+
+
+@pytest.mark.parametrize(
+    ("wrong", "why"),
+    [
+        (_forged, "not signed by an operator"),
+        (_altered, "not signed by an operator"),
+        (_of_a_stranger, "not signed by an operator"),
+        (_about_another_plan, "another plan than was shown"),
+        (_without_what_was_seen, "another plan than was shown"),
+        (lambda _: Command("c-1", b"nonsense"), ""),
+    ],
+)
+async def test_nothing_else_is_passed_on(
+    wrong: Callable[[Court], Command], why: str, tmp_path: Path
+) -> None:
+    court, bus = Court(), MemoryBus()
+    channel = _channel(court, bus, tmp_path)
+    command = wrong(court)
+
+    reply = await channel.take(command)
+
+    assert (reply.id, reply.accepted) == (command.id, False)
+    assert why in reply.reason
+    assert not channel._relays
+
+
+@pytest.mark.parametrize(
+    ("line", "accepted", "reason"),
+    [
+        ("frozen", True, ""),
+        ("stopped, whatever that is called", True, ""),
+        ("refused: older than the last word", False, "refused: older than the last word"),
+        ("", False, "refused: the actuator does not answer; the agents are told to stop"),
+    ],
+)
+async def test_a_freeze_goes_as_the_actuator_answers(
+    tmp_path: Path, line: str, accepted: bool, reason: str
+) -> None:
+    court, bus = Court(), MemoryBus()
+
+    async def knock(_: bytes) -> str:
+        return line
+
+    channel = BackChannel(
+        RunPaths(tmp_path), Replay(court.council), VERIFIER, bus, SystemClock(), None, None, knock
+    )
+    reply = await channel.take(_operator(court).freeze(1))
+
+    assert (reply.accepted, reply.reason) == (accepted, reason)
+    channel.close()
+    await bus.close()
+
+
+@pytest.mark.parametrize("stops", [True, False])
+async def test_a_freeze_that_the_actuator_cannot_hear_still_stops_the_agents(
+    tmp_path: Path, *, stops: bool
+) -> None:
+    court, bus = Court(), MemoryBus()
+    channel = _channel(court, bus, tmp_path)
+    operator = _operator(court)
+    command = operator.freeze(1) if stops else operator.thaw(1)
+
+    reply = await channel.take(command)
+
+    assert (reply.accepted, len(channel._relays)) == (False, int(stops))
+    assert reply.reason.startswith("refused: the actuator does not answer")
+    assert ("the agents are told to stop" in reply.reason) == stops
+    channel.close()
+    await bus.close()
+
+
+# --- people with keys of their own ------------------------------------------------------------------
+
+ANA = AuthorId("ana")
+
+
+def _invited() -> Court:
+    court = Court()
+    court.say(OPERATOR, Invited(court.command(), ANA, *court.key_of(ANA), Duty.RESPOND, 9))
+    court.begin_epoch()
+    return court
+
+
+def _accepted(court: Court, claimed_by: str = "ana herself") -> Command:
+    guest = _operator(court, ANA, ANA)
+    return guest.order(lambda _: Accepted(ANA, *court.key_of(ANA, claimed_by)), 1)
+
+
+async def test_a_guest_may_put_his_own_key_in_place_and_say_nothing_else(tmp_path: Path) -> None:
+    court, bus = _invited(), MemoryBus()
+    channel = _channel(court, bus, tmp_path)
+
+    freeze = await channel.take(_operator(court, ANA, ANA).freeze(1))
+    again = await channel.take(_accepted(court, "ana"))
+    mine = await channel.take(_accepted(court))
+
+    assert freeze.reason == "not signed by an operator"
+    assert again.reason == "not a new Ed25519 key"
+    assert (mine.accepted, mine.reason) == (True, "")
+    channel.close()
+    await bus.close()
+
+
+async def test_who_was_let_in_may_order_what_his_duty_says(tmp_path: Path) -> None:
+    court, bus = _invited(), MemoryBus()
+    court.say(ANA, Accepted(ANA, *court.key_of(ANA, "ana herself")))
+    court.begin_epoch()
+    channel = _channel(court, bus, tmp_path)
+    drills = channel._drills = Drilling()
+    ana = _operator(court, ANA, AuthorId("ana herself"))
+    now_ms = SystemClock().unix_ms()
+
+    assert (await channel.take(ana.note(CHECKOUT, "looking", now_ms))).accepted
+    assert "another duty" in (await channel.take(ana.drill("quiet", 1, now_ms))).reason
+    assert (await channel.take(_operator(court).drill("quiet", 1, now_ms))).accepted
+    assert drills.ordered == [OPERATOR]
+    channel.close()
+    await bus.close()
+
+
+class Drilling:
+    """Drills that nobody runs."""
+
+    row = None
+
+    def __init__(self) -> None:
+        self.ordered: list[AuthorId] = []
+
+    async def order(self, order: DrillOrder) -> str:
+        self.ordered.append(order.author)
+        return ""
+
+    async def close(self) -> None:
+        """There is nothing to end."""
+
+
+async def test_a_wish_is_answered_as_at_the_engines_own_door(tmp_path: Path) -> None:
+    court, bus = Court(), MemoryBus()
+    channel = _channel(court, bus, tmp_path)
+    command = Command("w-1", b"signed", about=WISH)
+
+    assert not (await channel.take(command)).accepted
+    channel.grant = lambda raw: f"heard {raw.decode()}"
+    assert await channel.take(command) == Reply("w-1", True, "heard signed")
+    channel.grant = lambda _: "refused: too old"
+    assert await channel.take(command) == Reply("w-1", False, "refused: too old")
+    await bus.close()

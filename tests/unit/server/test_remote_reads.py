@@ -1,0 +1,96 @@
+"""What an engine runs for an operator elsewhere: a command that reads, in his time and at his width."""
+
+import sys
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.consensus.cluster.operator_requests import LawWanted, ReadingWanted, Wish, signed_wish
+from engine.consensus.ledger.replay import Replay
+from engine.core.clock import SystemClock
+from engine.core.paths import RunPaths
+from engine.core.types import CommandId
+from engine.server import remote_reads as reading_afar
+from engine.server.remote_reads import Readings
+from tests.court import OPERATOR, STRANGER, VERIFIER, Court, signer_of
+
+PROGRAM = """
+import os, sys, time
+if "fail" in sys.argv: sys.exit("nothing\\nis there")
+if "much" in sys.argv: print("x" * 2_000_000)
+if "slow" in sys.argv: time.sleep(9)
+print(*sys.argv[1:], os.environ["IC_COLUMNS"], time.strftime("%z"))
+"""
+
+
+@pytest.fixture
+def readings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Readings:
+    program = tmp_path / "program.py"
+    program.write_text(PROGRAM)
+    monkeypatch.setattr(reading_afar, "MAIN", program)
+    clock, paths = SystemClock(), RunPaths(Path("run"))
+    return Readings(paths, Replay(Court().council), VERIFIER, clock)
+
+
+def _wish(*words: str) -> ReadingWanted:
+    now_ms = SystemClock().unix_ms()
+    return ReadingWanted(Court().genesis.cluster, OPERATOR, now_ms, words, 120, 88)
+
+
+async def _told(readings: Readings, wish: Wish) -> tuple[str, bool]:
+    return await readings.answer(signed_wish(wish, signer_of(OPERATOR)))
+
+
+async def test_a_question_is_answered_by_the_command_itself(readings: Readings) -> None:
+    assert await _told(readings, _wish("ask", "why?")) == (
+        "ask why? --run-dir run 88 +0200\n",
+        False,
+    )
+
+
+@pytest.mark.parametrize(
+    ("words", "why"),
+    [
+        (("ask", "fail"), "nothing\nis there"),
+        (("ask", "much"), "too long to be sent"),
+        (("ask", "--ledger=x"), "own machine only"),
+        (("engine",), "own machine only"),
+        (("ask", "why\0"), "null byte"),
+    ],
+)
+async def test_what_cannot_be_told_says_why(
+    readings: Readings, words: tuple[str, ...], why: str
+) -> None:
+    said, refused = await _told(readings, _wish(*words))
+
+    assert refused
+    assert why in said
+    assert sys.executable not in said
+
+
+async def test_what_takes_too_long_says_so(
+    readings: Readings, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(reading_afar, "WITHIN_S", 1.0)
+
+    said, refused = await _told(readings, _wish("ask", "slow"))
+
+    assert refused
+    assert "does not answer within 1 s" in said
+    assert sys.executable not in said
+
+
+async def test_a_time_zone_that_is_none_is_refused(readings: Readings) -> None:
+    wish = replace(_wish("ask"), minutes_east=1 << 62)
+
+    assert await _told(readings, wish) == ("refused: there is no such time zone", True)
+
+
+async def test_nobody_else_and_nothing_else_is_answered(readings: Readings) -> None:
+    wish = _wish("ask")
+    said = await readings.answer(signed_wish(wish, signer_of(STRANGER)))
+    other = LawWanted(wish.cluster, OPERATOR, wish.at_ms, CommandId(""))
+
+    assert said.words == "refused: the signature does not verify"
+    assert await _told(readings, other) == ("refused: nothing is asked", True)

@@ -1,0 +1,78 @@
+"""The incident on the screens names the runbook that helps, and no trouble with runbooks stops an engine."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from controlroom.console.draw.incident import plan_lines
+from engine.core.paths import RunPaths
+from engine.incidents.views.incident import incident_row
+from engine.incidents.views.timelines import Story
+from engine.server.runbook_lookup import RunbookNaming
+from engine.stream.state import ScreenState
+from tests.court import DIAGNOSIS, Court
+from tests.unit.incidents.postmortem.clerk import CRASH
+
+
+@pytest.fixture
+def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RunPaths:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    paths = RunPaths(tmp_path / "run")
+    paths.make()
+    folder = tmp_path / "runbooks"
+    folder.mkdir()
+    (folder / "down.md").write_text("# Payments is down")
+    paths.runbooks.write_text(f"{folder}\n")
+    return paths
+
+
+def shown(court: Court) -> ScreenState:
+    row = incident_row(court.incident, None, court.council, Story(court.council))
+    return ScreenState(incident=row)
+
+
+async def named(naming: RunbookNaming, state: ScreenState) -> ScreenState:
+    """``state`` once its runbook was looked up."""
+    looking = asyncio.create_task(naming.run())
+    async with asyncio.timeout(30):
+        while not (found := naming.shown(state)).incident.runbook and not naming.notices:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)  # It looks in a thread of its own.
+    looking.cancel()
+    return found
+
+
+async def test_the_incident_on_the_screens_names_its_runbook(paths: RunPaths) -> None:
+    court = Court()
+    court.open()
+    naming = RunbookNaming(paths, court.council)
+    assert naming.shown(shown(court)).incident.runbook == "", "nobody is suspected yet"
+    court.say(DIAGNOSIS, CRASH)
+
+    found = await named(naming, shown(court))
+
+    folder = paths.runbooks.read_text().strip()
+    assert found.incident.runbook == f"Payments is down ({folder}/down.md)"
+    said = "\n".join(it.text for it in plan_lines(found, 300))
+    assert f"runbook   Payments is down ({folder}/down.md)" in said
+
+
+async def test_a_folder_that_is_gone_is_told_and_harms_nothing(paths: RunPaths) -> None:
+    paths.runbooks.write_text("/nowhere\n")
+    court = Court()
+    court.open()
+    naming = RunbookNaming(paths, court.council)
+
+    await named(naming, shown(court))
+
+    assert naming.notices[0].startswith("/nowhere: no folder of runbooks is here")
+
+
+async def test_without_a_folder_nobody_looks(tmp_path: Path) -> None:
+    court = Court()
+    court.open()
+    naming = RunbookNaming(RunPaths(tmp_path), court.council)
+
+    await naming.run()
+
+    assert naming.shown(shown(court)).incident.runbook is None

@@ -1,0 +1,96 @@
+"""The owner's commands, and what a day that was cut off leaves to the next one."""
+
+import asyncio
+import sys
+from pathlib import Path
+
+import msgspec
+
+from engine.core.process.fork_server import CODE
+from lab.soak import shell
+from lab.soak.progress import Kept, Result
+from lab.soak.scenarios import OwnScene
+from lab.soak.scoring import Answer, Judged
+from lab.soak.table import Cost
+from tests.processes import alive
+from tests.until import until
+
+SCENE = OwnScene(name="dump", begin="dump", quiet=True)
+RESULT = Result(Judged("dump", Answer.PEACE, right=True, quiet=True), Cost(10, 1))
+
+
+async def test_what_goes_on_in_the_background_is_not_waited_for_and_lives_on(
+    tmp_path: Path,
+) -> None:
+    ran = await shell.run("sleep 60 & echo $! > held; echo begun", tmp_path, 20)
+
+    held = (tmp_path / "held").read_text().strip()
+    assert (ran.code, ran.said, ran.objection) == (0, "begun", "")
+    assert (await shell.run(f"kill {held}", tmp_path, 20)).code == 0
+
+
+async def test_a_command_that_takes_too_long_is_ended_with_all_that_it_began(
+    tmp_path: Path,
+) -> None:
+    ran = await shell.run("sleep 60 & echo $! > held; wait", tmp_path, 0.5)
+
+    held = int((tmp_path / "held").read_text())
+    assert ran.objection == "its command took too long"
+    await until(lambda: not alive(held))
+
+
+async def test_a_fault_is_taken_out_when_whoever_plays_the_day_is_killed(tmp_path: Path) -> None:
+    playing = """
+import asyncio, pathlib, sys
+from lab.soak import shell
+async def play():
+    async with shell.guarding("touch undone", pathlib.Path(sys.argv[1])):
+        print("begun", flush=True)
+        await asyncio.sleep(60)
+asyncio.run(play())
+"""
+    player = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-c", playing, str(tmp_path)), cwd=CODE, stdout=asyncio.subprocess.PIPE
+    )
+    assert player.stdout is not None
+    assert await player.stdout.readline() == b"begun\n"
+
+    player.kill()
+    await player.wait()
+
+    await until((tmp_path / "undone").exists)
+
+
+async def test_what_was_ended_is_not_ended_again(tmp_path: Path) -> None:
+    async with shell.guarding("touch undone", tmp_path):
+        pass
+
+    assert not (tmp_path / "undone").exists()
+
+
+async def test_a_command_that_fails_says_so_by_its_last_line(tmp_path: Path) -> None:
+    ran = await shell.run("echo one; echo '\033[31mtwo' >&2; exit 3", tmp_path, 20)
+
+    assert ran.objection == "its command ended with 3:  [31mtwo"
+
+
+def test_a_day_goes_on_where_it_was_cut_off_unless_a_scene_was_rewritten(tmp_path: Path) -> None:
+    place = tmp_path / "days" / "day.json"
+    first = Kept(place)
+    first.add(SCENE, RESULT)
+    first.stand("undo it")
+
+    second = Kept(place)
+    assert second.known(SCENE) == RESULT
+    assert second.known(msgspec.structs.replace(SCENE, begin="dump --all")) is None
+    assert second.sofar.standing == "undo it"
+
+    second.forget()
+    assert Kept(place).known(SCENE) is None
+    assert Kept(place).sofar.standing == "undo it", "what stands has to be ended all the same"
+
+
+def test_a_damaged_file_begins_a_new_day(tmp_path: Path) -> None:
+    (tmp_path / "day.json").write_bytes(b"{")
+
+    assert Kept(tmp_path / "day.json").sofar.results == {}

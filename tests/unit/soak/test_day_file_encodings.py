@@ -1,0 +1,21 @@
+"""The scenario file of a soak test opens in the encodings that editors save."""
+
+from argparse import ArgumentParser
+
+import pytest
+
+from engine.config.loader import Settings
+from lab.cli.day import _scenes, add_arguments
+from tests.court import MANIFEST
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_the_file_is_read_in_any_usual_encoding(tmp_path, encoding):
+    file = tmp_path / "day.toml"
+    file.write_text("after_s = 7\r\n", encoding=encoding)
+    parser = ArgumentParser()
+    add_arguments(parser)
+
+    day, _ = _scenes(parser.parse_args([str(file)]), MANIFEST, Settings("fleet.toml"))
+
+    assert day.after_s == 7

@@ -1,0 +1,190 @@
+"""What counts as right on an ordinary day: a real council's log, in virtual time, beside what its owner did."""
+
+from dataclasses import dataclass, field
+
+import pytest
+
+from engine.core.types import (
+    AuthorId,
+    Diagnosed,
+    FaultKind,
+    Hypothesis,
+    Operation,
+    OutcomeKind,
+    ServiceName,
+)
+from lab.soak.incident_history import Alarm, Alarms
+from lab.soak.scenarios import OwnScene
+from lab.soak.scoring import Answer, Judged, Played, judge
+from tests.court import CHECKOUT, DIAGNOSIS, Court, restart
+
+S = 1_000
+QUIET = OwnScene(name="dump", begin="-", quiet=True)
+PLANNED = OwnScene(name="disks", begin="-", planned=True)
+KILLED = OwnScene(name="killed", begin="-", blame="payments", mends="restart")
+BLIP = OwnScene(name="blip", begin="-", blame="payments", mends=("itself", "restart"))
+DISK = OwnScene(name="disk", begin="-", blame="payments", mends="people")
+
+
+@dataclass
+class Day(Court):
+    """A court with a clock: a second passes with every word, and more where a test says so."""
+
+    now_ms: int = 0
+    alarms: Alarms = field(init=False)
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.alarms = Alarms(self.council)
+
+    def say(self, author: AuthorId, *operations: Operation):
+        happenings = super().say(author, *operations)
+        self.alarms.ordered(happenings, self.now_ms)
+        return happenings
+
+    def suspect(self, service: str) -> None:
+        named = Hypothesis(ServiceName(service), FaultKind.CRASH, 900)
+        self.say(DIAGNOSIS, Diagnosed(CHECKOUT, self.attempt.number, (named,)))
+
+    def mend(self, service: str = "payments", outcome: OutcomeKind = OutcomeKind.DONE) -> None:
+        self.decide(restart(service))
+        self.certify()
+        self.act(outcome)
+
+    @property
+    def found(self) -> list[Alarm]:
+        return list(self.alarms.found.values())
+
+
+def alarmed(blamed: str = "payments", at_s: int = 14) -> Day:
+    """An incident that opened at ``at_s`` and was blamed on ``blamed`` a second later."""
+    day = Day(now_ms=at_s * S)
+    day.open()
+    day.now_ms += S
+    day.suspect(blamed)
+    return day
+
+
+def judged(scene: OwnScene, day: Day, **played: object) -> Judged:
+    """A scene that lasted from second 10 to second 60, with quiet until second 90."""
+    return judge(scene, Played(10 * S, 60 * S, 90 * S, **played), day.found)
+
+
+def test_nothing_said_is_right_while_nothing_is_broken_and_a_miss_while_something_is() -> None:
+    assert judged(QUIET, Day()).answer is Answer.PEACE
+    assert judged(QUIET, Day()).right
+    assert judged(KILLED, Day()).answer is Answer.MISSED
+    assert judged(KILLED, Day()).right is False
+    assert judged(BLIP, Day()).answer is Answer.OVER
+
+
+def test_an_alarm_about_nothing_is_in_vain_and_a_repair_of_nothing_is_needless() -> None:
+    day = alarmed()
+    assert (judged(QUIET, day).in_vain, judged(QUIET, day).needless) == (1, 0)
+
+    day.mend()
+
+    found = judged(QUIET, day)
+    assert (found.answer, found.in_vain, found.needless) == (Answer.VAIN, 1, 1)
+    assert found.done == ("restarted payments",)
+
+
+def test_planned_work_may_be_noticed_and_not_mended() -> None:
+    day = alarmed()
+    assert judged(PLANNED, day).right
+    assert judged(PLANNED, day).in_vain == 0
+
+    day.mend()
+
+    assert judged(PLANNED, day).needless == 1
+    assert not judged(PLANNED, day).right
+
+
+def test_a_fault_is_mended_once_its_remedy_was_done_and_the_incident_is_over() -> None:
+    day = alarmed()
+    day.now_ms = 20 * S
+    day.mend()
+    assert judged(KILLED, day).answer is Answer.NOT_MENDED, "nobody says yet that it helped"
+
+    day.now_ms = 28 * S
+    day.recover()
+
+    found = judged(KILLED, day)
+    assert (found.answer, found.right, found.needless) == (Answer.MENDED, True, 0)
+    assert (found.noticed_s, found.mended_s) == (4.0, 18.0)
+    assert found.blamed == ("payments",)
+
+
+def test_what_users_still_suffer_from_was_not_mended_whatever_the_ledger_says() -> None:
+    day = alarmed()
+    day.mend()
+    day.recover()
+
+    assert judged(KILLED, day, broke_ms=12 * S, well=True).answer is Answer.MENDED
+    assert judged(KILLED, day, broke_ms=12 * S, well=False).answer is Answer.NOT_MENDED
+
+
+def test_time_counts_from_when_it_began_to_hurt() -> None:
+    assert judged(KILLED, alarmed(), broke_ms=12 * S).noticed_s == 2.0
+
+
+def test_whoever_is_blamed_beside_the_right_one_is_wrongly_blamed() -> None:
+    found = judged(DISK, alarmed("catalog"))
+
+    assert (found.blamed, found.wrongly) == (("catalog",), ("catalog",))
+    assert not found.right
+
+
+def test_the_last_suspect_before_the_first_repair_counts() -> None:
+    day = alarmed("catalog")
+    day.mend("catalog", OutcomeKind.NOT_DONE)
+    day.now_ms += S
+    day.suspect("payments")
+    day.mend()
+
+    assert judged(KILLED, day).blamed == ("payments",)
+
+
+def test_a_restart_of_what_only_people_can_mend_is_needless() -> None:
+    day = alarmed()
+    day.mend()
+    day.recover()
+
+    found = judged(DISK, day)
+    assert (found.answer, found.needless, found.right) == (Answer.NOT_MENDED, 1, False)
+
+
+def test_a_restart_that_was_not_done_harmed_nobody() -> None:
+    day = alarmed()
+    day.mend(outcome=OutcomeKind.NOT_DONE)
+
+    assert judged(DISK, day).needless == 0
+    assert judged(DISK, day).done == ()
+
+
+def test_late_news_of_a_fault_is_a_miss_and_no_alarm_in_vain() -> None:
+    late = judged(KILLED, alarmed(at_s=70))
+    assert (late.answer, late.in_vain) == (Answer.MISSED, 0)
+
+    other = judged(KILLED, alarmed("catalog", at_s=70))
+    assert (other.answer, other.in_vain) == (Answer.MISSED, 1)
+
+
+@pytest.mark.parametrize(
+    ("played", "why"),
+    [
+        ({"why_not": "its command ended with 1: no such file"}, "its command ended with 1: no such file"),
+        ({"broke_ms": 0}, "users were served all the time"),
+    ],
+)  # fmt: skip
+def test_what_did_not_take_place_is_counted_apart(played: dict[str, object], why: str) -> None:
+    found = judged(KILLED, Day(), **played)
+
+    assert (found.answer, found.right, found.why) == (Answer.NOT_KNOWN, None, why)
+
+
+def test_an_incident_of_another_scene_answers_nothing() -> None:
+    assert judged(QUIET, alarmed(at_s=5)).right
+    assert judged(QUIET, alarmed(at_s=95)).right
+    missed = judged(KILLED, alarmed(at_s=5))
+    assert (missed.answer, missed.why) == (Answer.MISSED, f"{CHECKOUT} was still open")

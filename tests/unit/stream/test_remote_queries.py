@@ -1,0 +1,81 @@
+"""What an engine runs for somebody elsewhere: commands that only read, and none of their files."""
+
+from datetime import timedelta
+
+import pytest
+
+from engine.stream.remote_queries import READINGS, objection_to, readings_in, zone_name
+from main import make_parser
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "ask",
+        "ask why is checkout slow?",
+        "ask --json --line=ERROR",
+        "incident list --service payments --since 36h timeout --json -",
+        "incident show 7 --utc",
+        "incident export --format html",
+        "report --week",
+        "runbook disk full --most=3",
+    ],
+)
+def test_what_only_reads_is_run(line: str) -> None:
+    assert objection_to(line.split()) == ""
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "",
+        "engine --config x",
+        "incident",
+        "ask --run-dir /elsewhere",
+        "ask --run=/elsewhere",
+        "ask --ledger=/etc/passwd",
+        "ask --change /etc/passwd",
+        "ask -- --ledger=x",
+        "ask --json=x",
+        "incident list --json /tmp/x",
+        "incident list --csv=/tmp/x",
+        "incident export --out x",
+        "incident export --template /etc/passwd",
+        "incident export --certificates x",
+        "runbook --folder /",
+        f"ask {'x' * 5_000}",
+        "ask" + " x" * 70,
+    ],
+)
+def test_nothing_else_is(line: str) -> None:
+    assert objection_to(line.split())
+
+
+@pytest.mark.parametrize("command", READINGS)
+def test_each_option_that_is_let_through_takes_what_the_command_takes(
+    command: tuple[str, ...],
+) -> None:
+    values = {"--kind": "crash", "--format": "md", "--most": "3", "--since": "36h"}
+    for option, takes in READINGS[command].items():
+        words = [
+            *command,
+            option,
+            *([takes if takes == "-" else values.get(option, "x")] if takes else []),
+        ]
+
+        assert objection_to(words) == ""
+        make_parser(command[0]).parse_args([*words, "--run-dir", "run"])
+
+
+def test_which_engine_is_meant_is_not_its_business() -> None:
+    given = ["ask", "--connect", "shop", "why?", "--connect=shop", "--traceback"]
+
+    assert readings_in(given) == ("ask", "why?")
+
+
+@pytest.mark.parametrize(
+    ("east", "name"),
+    [(0, "<+00>+00:00"), (120, "<+02>-02:00"), (-210, "<-0330>+03:30"), (345, "<+0545>-05:45")],
+)
+def test_a_time_zone_is_named_as_posix_has_it(east: int, name: str) -> None:
+    assert zone_name(timedelta(minutes=east)) == name

@@ -1,0 +1,132 @@
+"""Engines elsewhere that a person commands from here: which one is meant, and whose key."""
+
+import os
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from controlroom.cli.common_arguments import place_named
+from engine.core.codec import Malformed, decode
+from engine.core.signing import Domain, Ed25519Verifier
+from engine.core.types import AuthorId, Digest, Signed
+from engine.stream import remote as afar
+from engine.stream.link import NotFound
+from engine.stream.local_instances import Place
+from engine.stream.remote import afar_named
+from engine.stream.saved_engines import Engines, Known
+from main import make_parser
+
+ANA = AuthorId("ana")
+SHOP = Known("wss://10.0.0.5:8700", ANA, Digest(b"s" * 32), "a certificate")
+PROD = Known("wss://10.0.0.6:8700", ANA, Digest(b"p" * 32))
+
+
+@pytest.fixture
+def engines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Engines:
+    """Two of them; ``prod`` is the newer one, and no run is alive here."""
+    engines = Engines(tmp_path / "engines")
+    for at, (name, known) in enumerate({"shop": SHOP, "prod": PROD}.items()):
+        engines.begin(name, known)
+        engines.remember(name, known)
+        os.utime(engines.folder / f"{name}.json", (at, at))
+    monkeypatch.setattr(afar, "live_runs", list)
+    return engines
+
+
+def _meant(connect: str, engines: Engines) -> Known | None:
+    found = afar_named(connect, engines=engines)
+    return found.known if found is not None else None
+
+
+def test_an_engine_is_meant_by_name_by_address_or_as_the_newest(engines: Engines) -> None:
+    assert _meant("shop", engines) == SHOP
+    assert _meant("wss://10.0.0.5:8700/", engines) == SHOP
+    assert _meant("", engines) == PROD
+    assert _meant("wss://10.0.0.7:8700", engines) is None
+    assert afar_named("", is_here=True, engines=engines) is None
+
+
+def test_another_way_to_it_may_be_named(engines: Engines) -> None:
+    url = "ws://127.0.0.1:8701"
+
+    assert _meant(f"shop@{url}", engines) == msgspec.structs.replace(SHOP, url=url)
+
+
+def test_a_run_that_is_alive_here_comes_before_those_elsewhere(
+    engines: Engines, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(afar, "live_runs", lambda: ["one"])
+
+    assert _meant("", engines) is None
+    assert _meant("shop", engines) == SHOP
+
+
+def test_an_unknown_name_says_which_there_are(engines: Engines) -> None:
+    with pytest.raises(NotFound, match="remembered are: prod, shop"):
+        _meant("shap", engines)
+    with pytest.raises(NotFound, match="no engine is called"):
+        _meant("../shop", engines)
+
+
+def test_a_damaged_file_and_an_open_key_are_named(engines: Engines) -> None:
+    engines.key_file("shop").chmod(0o644)
+    with pytest.raises(NotFound, match=r"shop\.key: others can read"):
+        _meant("shop", engines)
+    (engines.folder / "prod.json").write_text("{}")
+    with pytest.raises(NotFound, match=r"prod\.json: says of no engine"):
+        _meant("prod", engines)
+
+
+def test_a_replay_asks_no_engine_that_is_remembered(
+    engines: Engines, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (engines.folder / "prod.json").write_text("{}")
+    monkeypatch.setattr(afar, "Engines", lambda: engines)
+    parser = make_parser("window")
+
+    assert place_named(parser.parse_args(["window", "--replay", "x"])) == Place()
+    with pytest.raises(NotFound, match=r"prod\.json"):
+        place_named(parser.parse_args(["window"]))
+
+
+def test_a_new_key_takes_the_old_ones_place_only_once_it_is_ordered_in(engines: Engines) -> None:
+    before = engines.key_file("shop").read_bytes()
+    with pytest.raises(Malformed, match="--as NAME"):
+        engines.begin("shop", PROD)
+    with pytest.raises(Malformed, match=r"knows you as ana already; .* for bob: --as NAME"):
+        engines.begin("shop", msgspec.structs.replace(SHOP, person=AuthorId("bob")))
+
+    engines.begin("shop", SHOP)
+    engines.give_up("shop")
+    assert engines.key_file("shop").read_bytes() == before
+
+    own = engines.begin("shop", SHOP)
+    engines.remember("shop", SHOP)
+    found = afar_named("shop", engines=engines)
+    assert found is not None
+    assert found.signer.public_key == own.public_key
+    assert engines.key_file("shop").stat().st_mode & 0o777 == 0o600
+
+    engines.forget("shop")
+    assert engines.names() == ["prod"]
+    assert not engines.key_file("shop").exists()
+
+
+def test_an_open_screen_goes_on_with_the_key_that_was_accepted_anew(engines: Engines) -> None:
+    found = afar_named("shop@ws://127.0.0.1:8701", engines=engines)
+    assert found is not None
+    found.epoch, operator = 1, found.operator()
+
+    own = engines.begin("shop", SHOP)
+    engines.remember("shop", msgspec.structs.replace(SHOP, certificate="renewed"))
+
+    target = found.target()
+    assert (target.url, target.pinned) == ("ws://127.0.0.1:8701", "renewed")
+    signed = decode(operator.freeze(1).payload, Signed)
+    assert Ed25519Verifier().verify(
+        own.public_key, Domain.SUBMISSION, signed.payload, signed.signature
+    )
+    engines.forget("shop")
+    with pytest.raises(NotFound, match="no engine is called 'shop'"):
+        found.target()

@@ -1,0 +1,171 @@
+"""Processes that share no clock ask an address in turn: seldom while all is well, and soon enough when it breaks."""
+
+from random import Random
+
+import pytest
+
+from engine.telemetry.probe_schedule import FOLLOW_UPS, address_of
+from engine.telemetry.samples import HealthAnswer
+from tests.unit.telemetry.virtual_visits import PAGE, Site, Swarm, well
+
+WELL, UNWELL, REFUSED, SILENT = (
+    HealthAnswer.WELL,
+    HealthAnswer.UNWELL,
+    HealthAnswer.REFUSED,
+    HealthAnswer.SILENT,
+)
+NEVER = 1 << 40
+BEFORE_S = 40
+"""In which every agent has had an answer."""
+SEEDS = range(6)
+
+
+def breaks(seed: int, answer: HealthAnswer, after_ms: int, for_ms: int = NEVER) -> tuple[Site, int]:
+    """A site that is ill from some moment on, and that moment."""
+    since_ms = 1_000 * BEFORE_S + Random(seed).randrange(30_000)
+
+    def site(at_ms: int, place: int) -> tuple[HealthAnswer, int]:
+        is_ill = since_ms <= at_ms < since_ms + for_ms
+        return (answer, after_ms) if is_ill else well(at_ms, place)
+
+    return site, since_ms
+
+
+@pytest.mark.parametrize("questions", [1, 2, 5])
+def test_an_address_is_asked_twelve_times_a_minute_by_all_together(questions: int) -> None:
+    urls = [f"{PAGE}{it}" for it in range(questions)]
+    swarm = Swarm(1, questions=urls).run(30 + 60 * questions)
+
+    assert swarm.most_a_minute(30_000) <= 12
+    assert swarm.most_open <= 3
+    assert swarm.claims == 0
+    each = {(place, url) for _, place, url in swarm.asked if place < 5}
+    assert len(each) == 5 * questions, "each agent asks each question itself"
+
+
+@pytest.mark.parametrize("questions", [1, 2, 3, 5])
+def test_who_only_shows_how_things_are_leaves_out_no_question(questions: int) -> None:
+    urls = [PAGE, *(f"{PAGE}{it}" for it in range(1, questions))]
+    swarm = Swarm(1, questions=urls).run(30 + 150 * questions)
+
+    assert {url for at, place, url in swarm.asked if place == 5 and at > 30_000} == set(urls)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(("questions", "within_s"), [(1, 13), (2, 25)])
+def test_who_shows_whether_users_are_served_asks_soon_once_that_is_in_question(
+    questions: int, within_s: int, seed: int
+) -> None:
+    site, _ = breaks(seed, UNWELL, 60)
+    urls = [PAGE, *(f"{PAGE}{it}" for it in range(1, questions))]
+    swarm = Swarm(seed, site, urls).run(BEFORE_S + 90)
+
+    (since_ms,) = swarm.incidents
+    asked = [at for at, place, url in swarm.asked if (place, url) == (5, PAGE) and at > since_ms]
+    assert asked[0] - since_ms <= 1_000 * within_s
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(
+    ("answer", "after_ms", "within_s"), [(UNWELL, 60, 15), (REFUSED, 1, 15), (SILENT, NEVER, 20)]
+)
+def test_two_agents_see_soon_that_every_page_is_bad(
+    answer: HealthAnswer, after_ms: int, within_s: int, seed: int
+) -> None:
+    site, since_ms = breaks(seed, answer, after_ms)
+    swarm = Swarm(seed, site).run(BEFORE_S + 90)
+
+    assert swarm.incidents[0] - since_ms <= 1_000 * within_s
+    assert swarm.most_open <= 4
+    assert swarm.most_a_minute() <= 35
+    assert swarm.over == []
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_it_is_noticed_too_while_an_agent_is_down(seed: int) -> None:
+    site, since_ms = breaks(seed, SILENT, NEVER)
+    swarm = Swarm(seed, site).run(BEFORE_S)
+    swarm.processes[seed].is_down = True
+
+    swarm.run(60)
+
+    assert swarm.incidents[0] - since_ms <= 25_000
+    assert swarm.most_open <= 4
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_one_who_is_started_again_does_not_crowd_the_site(seed: int) -> None:
+    swarm = Swarm(seed).run(BEFORE_S)
+    swarm.processes[seed] = swarm.process(seed)
+
+    swarm.run(70)
+
+    assert swarm.most_a_minute(30_000) <= 13
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(
+    ("answer", "after_ms", "for_ms"),
+    [
+        pytest.param(WELL, 8_000, 1_000, id="one slow page"),
+        pytest.param(WELL, 2_500, NEVER, id="a slow site"),
+        pytest.param(REFUSED, 1, 2_500, id="a restart"),
+    ],
+)
+def test_what_passes_or_is_only_slow_is_claimed_by_nobody(
+    answer: HealthAnswer, after_ms: int, for_ms: int, seed: int
+) -> None:
+    site, _ = breaks(seed, answer, after_ms, for_ms)
+    swarm = Swarm(seed, site).run(BEFORE_S + 60)
+
+    assert swarm.claims == 0
+    assert swarm.most_a_minute(30_000) <= 14 + FOLLOW_UPS
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_stall_of_one_agent_is_no_incident(seed: int) -> None:
+    def site(at_ms: int, place: int) -> tuple[HealthAnswer, int]:
+        is_cut_off = place == seed and at_ms >= 1_000 * BEFORE_S
+        return (SILENT, NEVER) if is_cut_off else well(at_ms, place)
+
+    assert Swarm(seed, site).run(BEFORE_S + 80).incidents == []
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_machine_that_stands_still_has_not_waited(seed: int) -> None:
+    """Pages that were asked for before come when it goes on."""
+    stops_ms, goes_on_ms = 1_000 * BEFORE_S + 300 * seed, 1_000 * BEFORE_S + 12_000
+
+    def site(at_ms: int, _place: int) -> tuple[HealthAnswer, int]:
+        is_late = stops_ms - 4_000 <= at_ms < stops_ms
+        return WELL, goes_on_ms + 200 - at_ms if is_late else 60
+
+    swarm = Swarm(seed, site).run(stops_ms / 1_000)
+    for process in swarm.processes:
+        process.sleeps_to_ms = goes_on_ms
+
+    assert swarm.run(60).claims == 0
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_it_is_over_once_agents_have_had_a_good_answer_since(seed: int) -> None:
+    site, since_ms = breaks(seed, UNWELL, 60, 40_000)
+    swarm = Swarm(seed, site).run(BEFORE_S + 110)
+
+    assert len(swarm.incidents) == 1
+    (over_ms,) = swarm.over
+    assert 0 < over_ms - since_ms - 40_000 <= 15_000
+
+
+def test_an_address_is_a_host_and_a_port() -> None:
+    same = ("http://localhost/a?b", "tcp://127.0.0.1:80", "http://127.0.0.1:80/")
+
+    assert {address_of(it) for it in same} == {"127.0.0.1:80"}
+    assert address_of("https://shop.example.com/") == "shop.example.com:443"
+
+
+def test_each_agent_asks_every_question_within_seconds_of_its_start() -> None:
+    urls = [f"{PAGE}{it}" for it in range(3)]
+    swarm = Swarm(1, questions=urls).run(5)
+
+    assert len({(place, url) for _, place, url in swarm.asked if place < 5}) == 5 * len(urls)

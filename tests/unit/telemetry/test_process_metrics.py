@@ -1,0 +1,72 @@
+"""A process that runs here is held against its limits without telling anybody anything."""
+
+import os
+import resource
+from pathlib import Path
+
+import pytest
+
+from engine.core.types import SignalKind
+from engine.telemetry.process_metrics import EVERY_MS, ProcessNumbers
+
+NOW_MS = 1_800_000_000_000
+
+
+def test_this_very_process_has_its_numbers() -> None:
+    numbers = ProcessNumbers()
+
+    points, levels = numbers.look({"orders": os.getpid(), "gone": 2**30}, NOW_MS)
+
+    found = {point.metric: point.value for point in points}
+    assert {point.service for point in points} == {"orders"}
+    assert found["process_resident_memory_bytes"] > 1_000_000
+    assert found["process_cpu_seconds_total"] > 0
+    soft = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    files = next(level for level in levels if level.kind is SignalKind.FILES)
+    assert files.share == pytest.approx(found["process_open_fds"] / soft)
+    assert numbers.look({"orders": os.getpid()}, NOW_MS + EVERY_MS - 1) == ([], [])
+
+
+def test_memory_is_that_of_the_control_group_unless_services_share_it(tmp_path: Path) -> None:
+    group = tmp_path / "groups/shop/orders"
+    group.mkdir(parents=True)
+    (group / "memory.max").write_text("1000\n")
+    (group / "memory.current").write_text("900\n")
+    (group / "memory.stat").write_text("anon 1\ninactive_file 100\n")
+    fields = " ".join(["S", *["7"] * 40])
+    for pid in (5, 6):
+        folder = tmp_path / "proc" / str(pid)
+        folder.mkdir(parents=True)
+        (folder / "stat").write_text(f"{pid} (a ) b) {fields}\n")
+        (folder / "cgroup").write_text("0::/shop/orders\n")
+
+    def shares(processes: dict[str, int]) -> list[float]:
+        numbers = ProcessNumbers(tmp_path / "proc", tmp_path / "groups")
+        _, levels = numbers.look(processes, NOW_MS)
+        return [level.share for level in levels if level.kind is SignalKind.MEMORY]
+
+    assert shares({"orders": 5}) == [0.8]
+    assert shares({"orders": 5, "payments": 6}) == []
+
+
+def test_the_first_of_a_container_stands_for_all_in_it(tmp_path: Path) -> None:
+    groups = {"docker/1": "5\n9\n", "session": "2\n6\n"}
+    for pid, group in zip((5, 6), groups, strict=True):
+        process, folder = tmp_path / "proc" / str(pid), tmp_path / "groups" / group
+        process.mkdir(parents=True)
+        folder.mkdir(parents=True)
+        fields = " ".join(["S", "2", *["7"] * 39])
+        (process / "stat").write_text(f"{pid} (tini) {fields}\n")
+        (process / "cgroup").write_text(f"0::/{group}\n")
+        (folder / "cgroup.procs").write_text(groups[group])
+        (folder / "memory.current").write_text("900000000\n")
+        (folder / "cpu.stat").write_text("usage_usec 3000000\n")
+
+    points, _ = ProcessNumbers(tmp_path / "proc", tmp_path / "groups").look(
+        {"orders": 5, "web": 6}, NOW_MS
+    )
+
+    found = {(it.service, it.metric): it.value for it in points}
+    assert found["orders", "process_resident_memory_bytes"] == 900_000_000
+    assert found["orders", "process_cpu_seconds_total"] == 3
+    assert found["web", "process_resident_memory_bytes"] < 1_000_000

@@ -1,0 +1,131 @@
+"""Telemetry under names that no service has becomes one question a name, with the likeliest service."""
+
+import msgspec
+import pytest
+
+from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.core.types import ServiceName
+from engine.incidents.views.questions import MOST_ASKED, Questions
+from engine.stream.state import QuestionRow
+from engine.telemetry.adapters.raw_request import SentRequest, read
+from engine.telemetry.records import Alert, Batch, LogRecord, Point, Record, Span, SpanKind
+from engine.telemetry.service_names import ServiceNames
+from engine.telemetry.source_register import SourceRegister
+from engine.telemetry.unknown_services import MAX_CHARACTERS, MAX_STRANGERS
+
+PAGES = {"api": "http://127.0.0.1:8001/healthz", "web": "http://127.0.0.1:8002/"}
+
+
+def fleet(*names: str, calls: tuple[tuple[str, str], ...] = (), aliases: str = "") -> Manifest:
+    services = tuple(
+        ServiceSpec(ServiceName(it), "http", "1", aliases=(aliases,) if aliases and not n else ())
+        for n, it in enumerate(names)
+    )
+    edges = tuple(CallSpec(caller, ServiceName(callee)) for caller, callee in calls)
+    return Manifest("shop", Objective("customers", 990, 1_000, 5_000), services, edges)
+
+
+SHOP = fleet("api", "web")
+
+
+def spans(name: str, count: int = 60, **more: object) -> list[Record]:
+    one = Span(1.0, name, "GET /", "a", "b", "", 5.0, False, kind=SpanKind.SERVER)
+    return [msgspec.structs.replace(one, **more)] * count
+
+
+def asked(
+    *records: Record, of: Manifest = SHOP, others: tuple[str, ...] = ()
+) -> dict[str, QuestionRow]:
+    register = SourceRegister()
+    names = ServiceNames.of(of.service)
+    register.add("door").took(Batch(tuple(records)), 1_000, names)
+    questions = Questions(register.strangers)
+    questions.pages, questions.others = PAGES, others
+    return questions.rows(of, 1_000)
+
+
+def test_a_name_that_sends_a_lot_is_asked_about_with_the_likeliest_service() -> None:
+    (row,) = asked(*spans("bookings-api", 3_464), *spans("api")).values()
+
+    assert row.text == "3,464 spans of bookings-api: which service is that? api, web"
+    (row,) = asked(*spans("bookings-api", 3_464)).values()
+    assert row.text == "3,464 spans of bookings-api: is that api?"
+    assert (row.service, row.order) == ("api", "main.py fleet alias api bookings-api")
+
+
+def test_what_spans_say_of_their_address_goes_before_the_name() -> None:
+    (row,) = asked(*spans("booking-api", reached="localhost:8002")).values()
+
+    assert (row.service, row.why) == ("web", "it answers at localhost:8002, as web does")
+
+
+def test_who_calls_whom_tells_two_services_apart() -> None:
+    shop = fleet("api", "web", "stock", calls=(("web", "stock"), ("api", "web")))
+    calls = spans("zeus", kind=SpanKind.CLIENT, peer="stock:80")
+
+    (row,) = asked(*calls, of=shop).values()
+
+    assert (row.service, row.why) == ("web", "it calls stock, as web does")
+
+
+def test_all_that_comes_under_one_name_is_one_question() -> None:
+    points = [Point(1.0, "shop-web", "cpu", 1.0)] * 2
+    alert = Alert(1.0, "shop-web", "Down", True, "f")
+
+    (row,) = asked(*spans("shop-web", 1), *points, LogRecord(1.0, "shop-web", "info", "x"), alert)
+
+    found = asked(*spans("shop-web", 1), *points, LogRecord(1.0, "shop-web", "info", "x"), alert)
+    assert found[row].text == (
+        "1 span, 2 metric values, 1 log line and 1 alert of shop-web: is that web?"
+    )
+
+
+def test_little_is_not_asked_about_nor_what_is_known_or_disowned() -> None:
+    assert not asked(*spans("bookings-api", 49))
+    assert not asked(*spans("bookings-api"), others=("bookings-api",))
+    assert not asked(*spans("Web"))
+
+    # Once an order has made it that service's name, the question is gone.
+    register = SourceRegister()
+    register.add("door").took(Batch(tuple(spans("zeus"))), 1_000, ServiceNames(["api"]))
+    questions = Questions(register.strangers)
+    assert questions.rows(fleet("api"), 1_000)
+    assert not questions.rows(fleet("api", aliases="zeus"), 1_001)
+
+
+@pytest.mark.parametrize("name", ["a\x1b[2Jpi", "api\nx", "--config", "a" * (MAX_CHARACTERS + 1)])
+def test_a_name_that_nobody_can_read_or_paste_is_not_asked_about(name: str) -> None:
+    assert not asked(*spans(name))
+
+
+def test_a_name_with_other_signs_stands_in_quotes() -> None:
+    (row,) = asked(*spans("x; reboot")).values()
+
+    assert row.order == "main.py fleet alias SERVICE 'x; reboot'"
+    assert "of 'x; reboot':" in row.text
+
+
+def test_a_whole_cluster_is_not_asked_about_name_by_name_and_cannot_hide_one_that_is_likely() -> (
+    None
+):
+    flood = [it for n in range(2 * MAX_STRANGERS) for it in spans(f"zeus{n}", 1)]
+    many = [it for n in range(MOST_ASKED + 1) for it in spans(f"zeus{n}")]
+
+    assert list(asked(*spans("bookings-api"), *flood, *many)) == ["bookings-api"]
+
+
+def test_log_lines_and_alerts_that_are_left_out_at_the_door_are_asked_about_too() -> None:
+    names = ServiceNames.of(SHOP.service)
+    log = b"""{"resourceLogs": [{"resource": {"attributes": [{"key": "service.name", "value":
+        {"stringValue": "shop-web"}}]}, "scopeLogs": [{"logRecords": [
+        {"timeUnixNano": "1700000000000000000", "body": {"stringValue": "no"}}]}]}]}"""
+    alert = b"""{"version": "4", "alerts": [{"status": "firing", "startsAt": "2026-01-01T00:00:00Z",
+        "labels": {"alertname": "Slow", "service": "shop-web"}}]}"""
+    register = SourceRegister()
+    for path, body in (("/v1/logs", log), ("/alertmanager", alert)):
+        batch = read(SentRequest(path, True, "identity", body), names)
+        register.add(path).took(batch, 1_000, names)
+
+    (row,) = Questions(register.strangers).rows(SHOP, 1_000).values()
+
+    assert row.text == "1 log line and 1 alert of shop-web: is that web?"
